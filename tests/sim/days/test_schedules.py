@@ -14,9 +14,7 @@ pytestmark = pytest.mark.slow
 
 FOLDER = Path(__file__).with_name("schedules")
 VARIANTS = range(3)
-KNOWN_BUGS = {
-    "limits/restarted-cache": "property 35 counts on the emptiness of a dead master, which no sentinel knows",
-}
+KNOWN_BUGS: dict[str, str] = {}
 
 
 def names(pattern: str) -> list:

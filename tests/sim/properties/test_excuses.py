@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 from attrs import evolve
 from msgspec.structs import replace
@@ -12,10 +14,12 @@ from trio_sentinel.model.decide import durable as detaching
 from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.settings import MasterSettings
+from trio_sentinel.model.values import Channel, Hello
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer
+from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.world import World
-from trio_sentinel.sim.properties import availability, detection
-from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.properties import availability, detection, single_events
+from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
 from trio_sentinel.sim.properties.durable import why_no_failover
 from trio_sentinel.sim.search import recovery
 from trio_sentinel.sim.search.faults import orders
@@ -114,6 +118,18 @@ def test_a_restart_of_the_master_that_loses_nothing_does_not_excuse_a_stale_repl
         cluster.world.run_for(30_000)
 
 
+def test_writes_after_the_masters_last_reply_make_no_replica_stale() -> None:
+    cluster = running(evolve(ALONE, replicas=1))
+    (sentinel,), (master, replica) = cluster.sentinels.values(), cluster.servers.values()
+    cluster.cut.update((master.address.host, one.address.host) for one in (sentinel, replica))
+    replica.priority = 0  # which delays the failover
+    cluster.world.every(1000, master.write)
+    cluster.world.run_for(30_000)
+    replica.priority = 100
+    cluster.world.run_for(30_000)
+    assert replica.master is None
+
+
 def recover_while_masters_are_foreign(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     def judge(s, master, observed, reading) -> str:
         return "" if observed.is_configured_master or reading.master_host else "a master"
@@ -195,3 +211,69 @@ def test_a_replication_loop_is_a_migration_only_to_sentinels_with_new_files(has_
     master.follow(replica.address)
     cluster.world.run_for(3000)
     assert availability.may_be_migrating(cluster, NAME) is has_new_file
+
+
+@pytest.mark.parametrize("is_excused", [availability.may_be_migrating, recovery.has_no_candidate])
+def test_monitoring_a_replica_is_no_excuse_while_it_leads_to_a_working_master(is_excused) -> None:
+    cluster = Cluster(World(1))
+    master = cluster.add_server("10.0.0.1")
+    replica = cluster.add_server("10.0.0.2", master.address)
+    cluster.add_sentinel("10.0.1.1", {NAME: replica.address}, MasterSettings(quorum=1)).freeze(None)
+    cluster.world.run_for(3000)
+    assert not is_excused(cluster, NAME)
+    master.kill()
+    cluster.world.run_for(3000)
+    assert is_excused(cluster, NAME)
+
+
+def test_a_server_that_is_saving_for_its_shutdown_counts_as_unreachable() -> None:
+    cluster = running(evolve(ALONE, durable=1))
+    master, stopping, _ = cluster.servers.values()
+    master.kill()
+    assert why_no_failover(cluster, NAME, cluster.each_up()) is None
+    stopping.hardware = Hardware(data_bytes=10**9)
+    stopping.shut_down()
+    assert why_no_failover(cluster, NAME, cluster.each_up()) == "more than W servers are unreachable"
+
+
+def test_a_late_hello_counts_as_excused_only_if_it_differs() -> None:
+    (sentinel,) = running(ALONE).sentinels.values()
+    state, (host, port) = sentinel.engine.state, sentinel.master(NAME).address
+    sender = {"host": sentinel.address.host, "port": sentinel.address.port, "run_id": state.my_id, "current_epoch": 0}
+    right = Hello(**sender, master=NAME, master_host=host, master_port=port, config_epoch=0)
+    wrong = replace(right, master_port=port + 1)
+    for hello in (right, wrong):
+        with judging(judgements := Judgements()):
+            single_events.told_in_hello(sentinel.name, state, hello, late=True)
+        assert bool(judgements.abstained) is (hello is wrong)
+    with pytest.raises(Broken, match="property 23"):
+        single_events.told_in_hello(sentinel.name, state, wrong, late=False)
+
+
+def test_an_accepted_connection_ends_only_the_refusals_before_it() -> None:
+    cluster = Cluster(World(1), (10, 10))
+    network, world, server = cluster.network, cluster.world, cluster.add_server("10.0.0.1")
+    owner = SimpleNamespace(address=server.address._replace(host="10.0.1.1"), up=True, life=1, opened=lambda _: None)
+    for is_overtaken in (False, True):
+        network.accepts(owner.address.host, server, listens=False)
+        connection = network.dial(owner, None, Channel.COMMAND, server.address)
+        world.run_for(15)
+        if is_overtaken:
+            network.accepts(owner.address.host, server, listens=False)
+        world.run_for(15)
+        assert connection.open
+        assert [one.since_ms for one in network.refusals.values()] == [connection.accepted_at_ms] * is_overtaken
+
+
+@pytest.mark.parametrize("was_heard", [False, True])
+def test_an_empty_replica_must_replace_a_silent_master_only_if_its_restart_was_seen(was_heard: bool) -> None:
+    cluster = running(evolve(ALONE, replicas=1, write_ms=0, down_after_ms=5000))
+    master, replica = cluster.servers.values()
+    break_replication(replica)
+    master.kill()
+    cluster.world.run_for(100)
+    master.restart(cluster.new_id(), empty=True)
+    replica.data = replica.data._replace(keys=0)
+    cluster.world.run_for(1500 if was_heard else 0)
+    master.kill(with_host=True)
+    assert bool(cluster.checker.availability.usable(NAME, cluster.each_up())) is was_heard

@@ -16,7 +16,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS
-from trio_sentinel.sim.properties.records import kept_line
+from trio_sentinel.sim.properties.records import kept_line, past_world_ms
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
 if TYPE_CHECKING:
@@ -152,13 +152,27 @@ class Availability:
             and not (server.old and server.paused)  # it answers no client then
             and server.priority != 0
             and server.offset > 0
-            and (server.data.keys > 0 or not any(one.data.keys for one in self.cluster.servers.values()))
+            and (server.data.keys > 0 or self._is_visibly_empty(name, deciding, server))
             and not any(is_drained(one.engine.state, address, one.clock_ms()) for one in deciding)
             and all(_knows(one, name, address) for one in deciding)
             and not any(is_stale(one, name, server) for one in deciding)
             and self._reach(deciding, server)
             and not self._is_unknown(name, deciding, server)
         ]
+
+    def _is_visibly_empty(self, name: str, deciding: list[SimSentinel], replica: FakeServer) -> bool:
+        """Whether no server has keys, and sentinels can know that. A master that restarts empty, and falls silent
+        before a running sentinel or this replica has heard from it, looks like a partitioned one with all its data."""
+        cluster = self.cluster
+        if any(one.data.keys for one in cluster.servers.values()):
+            return False
+        for view in (one.engine.state.masters[name] for one in deciding):
+            master, link = cluster.servers.get(view.address), view.link()
+            if master is not None and master.life > 1 and not (master.host_up and self._reach(deciding, master)):
+                heard_at_ms = [past_world_ms(one, one.pongs[link]) for one in cluster.each_up() if link in one.pongs]
+                if max([replica.current_at_ms, *heard_at_ms]) < master.started_at_ms:
+                    return False
+        return True
 
     def _is_unknown(self, name: str, deciding: list[SimSentinel], server: FakeServer) -> bool:
         """Whether a server became a master before all these sentinels began to watch. While the master is dead, nothing

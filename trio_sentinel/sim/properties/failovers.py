@@ -19,7 +19,7 @@ from trio_sentinel.model.state import (
 )
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, require_unless, required
-from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line
+from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line, past_world_ms
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -80,7 +80,7 @@ def _missed_ms(history: History, sentinel: SimSentinel, master: Master, address:
         if isinstance(one.event, e.MasterMonitored | e.MasterReset | e.MasterSwitched)
         if one.event.subject.master == master.name
     )
-    since_ms, until_ms = max(began_ms, replica.current_at_ms), sentinel.world_ms(pong_ms)
+    since_ms, until_ms = max(began_ms, replica.current_at_ms), past_world_ms(sentinel, pong_ms)
     return 1000 * len({one.at_ms // 1000 for one in meter.only_on(old, replica) if since_ms <= one.at_ms <= until_ms})
 
 

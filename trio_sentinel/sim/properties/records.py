@@ -188,3 +188,8 @@ Rules: TypeAlias = dict[type, Callable[[History, Any, ReplayedSentinel, Any], No
 def kept_line(sentinel: SimSentinel, name: str) -> MasterSnapshot | None:
     """The master `name` in the sentinel's file, as it is after the worst power failure."""
     return line_of(sentinel.kept, name)
+
+
+def past_world_ms(sentinel: SimSentinel, clock_ms: int) -> int:
+    """When the clock of a sentinel showed `clock_ms`. Its own `world_ms` is for timers, and never in the past."""
+    return sentinel.world.now_ms - (sentinel.clock_ms() - clock_ms) * 1_000_000 // (1_000_000 + sentinel.clock_ppm)
