@@ -93,6 +93,7 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path, *, is_new: bo
         (OLD, {}, f"{OLD},persistence.enabled=false", "cannot be changed in place"),
         (DURABLE, {}, f"{DURABLE},relay.enabled=false", "Move its clients to port 26379 first"),
         (DURABLE, {}, f"{DURABLE},relay.enabled=false,relay.discovery=false", None),
+        (DURABLE, {}, f"{ALWAYS},configuration=repl-diskless-sync no", "configuration overrides"),
         (DURABLE, {}, f"{ALWAYS},configuration=no-appendfsync-on-rewrite yes", "configuration overrides"),
     ],
 )

@@ -15,6 +15,8 @@ from trio_sentinel.provision.sizing import directives_in
 from trio_sentinel.provision.vault import MasterRecord
 
 ALWAYS: Final = ("appendfsync always", "no-appendfsync-on-rewrite no")
+PRESUMED: Final = ("appendonly yes", ALWAYS[1], "repl-diskless-sync yes")
+"""Defaults without which ``serve`` does not count a server as flushing."""
 
 
 def settled(deployment: Deployment, known: Mapping[str, MasterRecord]) -> Deployment:
@@ -29,12 +31,15 @@ def lines_for(master: Master) -> tuple[str, ...]:
 
 def flushes(master: Master) -> bool:
     """Whether its servers do, after `server_config` has overridden those lines."""
-    given = directives_in(["appendonly yes", ALWAYS[1], *lines_for(master), *master.server_config])
-    return directives_in(["appendonly yes", *ALWAYS]).items() <= given.items()
+    given = directives_in([*PRESUMED, *lines_for(master), *master.server_config])
+    return directives_in([*PRESUMED, *ALWAYS]).items() <= given.items()
 
 
 def _settled(master: Master, was: MasterRecord | None) -> Master:
     key, wants_flushing = f"masters.{master.name}", master.appendfsync == "always"
+    for line in master.server_config:
+        if directives_in([line]).get(b"appendfsync") not in (None, "always", "everysec", "no"):
+            raise Refused(f'{key}.server_config has "{line}". Set appendfsync to always, everysec or no')
     if master.appendfsync is None:
         if was is not None:
             return evolve(master, appendfsync=was.appendfsync)
@@ -48,6 +53,6 @@ def _settled(master: Master, was: MasterRecord | None) -> Master:
     if overriding != master.appendfsync or wants_flushing != flushes(master):
         raise Refused(
             f'{key}.appendfsync is "{master.appendfsync}", but server_config overrides that. Remove appendonly, '
-            "appendfsync and no-appendfsync-on-rewrite from server_config"
+            "appendfsync, no-appendfsync-on-rewrite and repl-diskless-sync from server_config"
         )
     return master

@@ -33,12 +33,20 @@ def test_an_installed_master_changes_only_on_request(init) -> None:
             assert (init("shop")[0], flushes()) == (0, value == "always")
 
 
-@pytest.mark.parametrize("line", ["appendfsync no", "No-Appendfsync-On-Rewrite yes", "appendonly no"])
+@pytest.mark.parametrize(
+    "line", ["appendfsync no", "No-Appendfsync-On-Rewrite yes", "appendonly no", "repl-diskless-sync no"]
+)
 def test_server_config_overrides_the_default_and_its_promise_but_not_a_choice(init, line: str) -> None:
     write(f'server_config = ["{line}"]')
     assert "A power failure can lose" in init("shop")[1]
     write(f'server_config = ["{line}"]\nappendfsync = "always"')
     assert "server_config overrides that" in init("shop")[1]
+
+
+def test_a_misspelled_appendfsync_is_refused(init) -> None:
+    write('server_config = ["appendfsync allways"]')
+    status, output = init("shop", "--plan")[:2]
+    assert status and "allways" in output
 
 
 def test_flushing_needs_the_durable_set_up(init) -> None:

@@ -29,5 +29,6 @@ no-appendfsync-on-rewrite no
 {{- $conf := include "trio-sentinel.valkey.conf" . -}}
 {{- $isAlways := eq (include "trio-sentinel.directive" (list $conf "appendfsync")) "always" -}}
 {{- $pauses := eq (include "trio-sentinel.directive" (list $conf "no-appendfsync-on-rewrite")) "yes" -}}
-{{- if and .Values.persistence.enabled (include "trio-sentinel.appends" .) $isAlways (not $pauses) }}yes{{ end -}}
+{{- $syncsFromDisk := eq (include "trio-sentinel.directive" (list $conf "repl-diskless-sync")) "no" -}}
+{{- if and .Values.persistence.enabled (include "trio-sentinel.appends" .) $isAlways (not $pauses) (not $syncsFromDisk) }}yes{{ end -}}
 {{- end -}}

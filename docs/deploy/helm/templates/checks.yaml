@@ -32,7 +32,7 @@
   {{- end }}
   {{- $overriding := include "trio-sentinel.directive" (list $values.configuration "appendfsync") | default . }}
   {{- if or (ne $overriding .) (and (eq . "always") (not (include "trio-sentinel.flushes" $))) }}
-    {{- fail (printf "\n\nThe value configuration overrides durability.appendfsync=%s.\nRemove appendonly, appendfsync and no-appendfsync-on-rewrite from it." .) }}
+    {{- fail (printf "\n\nThe value configuration overrides durability.appendfsync=%s.\nRemove appendonly, appendfsync, no-appendfsync-on-rewrite and repl-diskless-sync from it." .) }}
   {{- end }}
 {{- end }}
 {{- $relayPort := include "trio-sentinel.relayPort" . | int }}
