@@ -87,6 +87,16 @@ def test_status_promises_what_the_weakest_server_keeps() -> None:
     assert (report(deployment()).promise, report(deployment(durable_replicas=0)).promise) == ("memory", None)
 
 
+def test_status_warns_only_while_the_servers_differ_and_blocks_no_failover() -> None:
+    made = with_files(flushes=True)
+    assert not report(made).problems
+    for server, codes in zip(servers(made), (["not-flushing"], ["not-flushing"], []), strict=True):
+        server.disk.period_ms = 1000
+        made.advance(11)
+        assert [one.code for one in report(made).problems] == codes
+        assert not report(made).failover.reasons
+
+
 @pytest.mark.parametrize(("missing", "verdict"), [(0, "unknown"), (2, "none")])
 def test_two_of_three_flushed_files_are_enough_without_a_wait(missing: int, verdict: str) -> None:
     made = with_files(flushes=True)

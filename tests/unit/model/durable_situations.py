@@ -159,6 +159,18 @@ situation(
 
 
 @situation(
+    Code.NOT_FLUSHING,
+    "master: Flushing is off on 192.0.2.3:6379, unlike on the other servers, so a power failure can lose confirmed "
+    "writes",
+)
+def one_server_stops_flushing():
+    made = with_files(flushes=True)
+    servers(made)[2].disk.period_ms = 1000
+    made.advance(11)
+    return made
+
+
+@situation(
     Code.STREAM_READER,
     "master: A tool at 192.0.2.99 reads the master's stream and counts for WAIT, so a confirmed write may be on no "
     "replica",

@@ -59,6 +59,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
         user = master.settings.auth_user or "default"
         yield because(Code.NO_MARKER, address=shown(s.state, master.address), error=error, user=user)
     yield from _of_positions(s, master)
+    yield from _of_flushing(s, master)
     if master.ledger.readers:
         yield because(Code.STREAM_READER, hosts=listed([one.host for one in master.ledger.readers]))
     silent = [shown(s.state, peer.address) for peer in master.peers.values() if _is_silent(s, master, peer.run_id)]
@@ -75,6 +76,15 @@ def _of_positions(s: Situation, master: Master) -> Iterator[Reason]:
     titles = [one[TITLE_SETTING] for one in found if TITLE_SETTING in one]
     if file_starts.may_lose_marker(profile, servers.values(), titles):
         yield because(Code.EVICTS_MARKER, policy=profile.eviction_policy)
+
+
+def _of_flushing(s: Situation, master: Master) -> Iterator[Reason]:
+    """If no server flushes, that is a choice. The settings of a disconnected one may be out of date."""
+    servers = (s.server(master, one) for one in membership.members(master))
+    known = [one for one in servers if one.command.open and one.durability.settings]
+    weaker = [shown(s.state, one.address) for one in known if not flushing.is_on(one)]
+    if 0 < len(weaker) < len(known):
+        yield because(Code.NOT_FLUSHING, servers=listed(weaker))
 
 
 def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:

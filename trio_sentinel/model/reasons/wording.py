@@ -532,6 +532,11 @@ class Code(enum.Enum):
         "maxmemory-policy {policy} evicts the position marker, and nothing reads it from the files. After a crash of "
         "several servers, the choice between them can lose confirmed writes",
         "Run Redis 7 or later under trio-sentinel serve, or use another maxmemory-policy, such as allkeys-lru")
+    NOT_FLUSHING = ("not-flushing",
+        "Flushing is off on {servers}, unlike on the other servers, so a power failure can lose confirmed writes",
+        "Finish the rollout if one is in progress. Otherwise set appendonly yes, appendfsync always, "
+        "no-appendfsync-on-rewrite no and repl-diskless-sync yes there. If they are set, check the log of serve, which "
+        "may be unable to write its record")
     STREAM_READER = ("stream-reader",
         "A tool at {hosts} reads the master's stream and counts for WAIT, so a confirmed write may be on no replica",
         "Connect it to a replica instead. Until then, a failover needs the old master")
