@@ -21,6 +21,7 @@ from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.wire.notifications import TABLE
+from trio_sentinel.wire.server_users import read_users
 
 pytestmark = pytest.mark.slow
 
@@ -95,6 +96,15 @@ def test_status_warns_only_while_the_servers_differ_and_blocks_no_failover() -> 
         made.advance(11)
         assert [one.code for one in report(made).problems] == codes
         assert not report(made).failover.reasons
+
+
+@pytest.mark.parametrize("flushes", [True, False])
+def test_a_file_whose_transactions_would_be_skipped_promises_nothing(flushes: bool) -> None:
+    made = with_files(flushes=flushes)
+    observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[1]]
+    observed.info_text, observed.profile = b"\nredis_version:7.0.15\naof_enabled:1", None
+    observed.users = read_users([b"user default off resetchannels -@all"])
+    assert report(made).promise == "memory"
 
 
 @pytest.mark.parametrize(("missing", "verdict"), [(0, "unknown"), (2, "none")])

@@ -33,6 +33,8 @@ def promise(s: Situation, master: Master) -> Promise | None:
     servers = [s.server(master, one) for one in membership.members(master)] if s.confirmations(master) else []
     if not (known := [one for one in servers if one.data is not None and one.durability.settings]):
         return None
+    if any(profile_of(one).skips_transactions(one.users) for one in known):
+        return "memory"
     if all(map(flushing.is_on, known)):
         return "flushed"
     has_files = all(one.data is not None and one.data.aof_bytes is not None for one in known)
