@@ -118,6 +118,16 @@ def test_two_of_three_flushed_files_are_enough_without_a_wait(missing: int, verd
     assert reports(made) == {(verdict, "kept")}
 
 
+def test_after_a_proven_failover_no_text_suggests_that_confirmed_writes_are_missing() -> None:
+    made = with_files(flushes=True)
+    blackout(made)
+    start(made, *servers(made)[1:])
+    made.advance_until(lambda: has_master(made))
+    made.advance(1)
+    (reason,) = (one for one in report(made).failover.reasons if one.code == "missing-replica")
+    assert reason.text.startswith("If the master failed now, the failover would wait for 192.0.2.1:6379")
+
+
 def test_without_flushing_that_choice_is_logged_as_a_guess() -> None:
     made = with_files()
     blackout(made)

@@ -21,7 +21,13 @@ def refusal(s: Situation, master: Master) -> Reason | None:
     """Why durable mode would refuse a failover. While the master works, the replicas' positions are still moving, so
     only their number is judged."""
     found = choice.expected(s, master, master_lost=not master.s_down).refusal
-    return found if found is not None and (master.s_down or found.code == Code.MISSING_REPLICA.code) else None
+    if found is None or master.s_down:
+        return found
+    if found.code != Code.MISSING_REPLICA.code:
+        return None
+    if "needed" not in (its := found.fields):  # other rows have this code too
+        return found
+    return because(Code.WOULD_MISS_REPLICA, servers=its["servers"], needed=its["needed"], count=its["count"])
 
 
 Promise: TypeAlias = Literal["flushed", "last-seconds", "memory"]

@@ -467,6 +467,10 @@ class Code(enum.Enum):
     MISSING_REPLICA = ("missing-replica",
         "Confirmed writes may be only on {servers}: {needed} servers with intact data must answer, and {count} can",
         "Bring the missing servers back, and let restarted ones catch up")
+    WOULD_MISS_REPLICA = ("missing-replica/next",
+        "If the master failed now, the failover would wait for {servers}: {needed} servers with intact data must "
+        "answer, and {count} could",
+        "Bring the missing servers back, and let restarted ones catch up")
     HOLDERS_AWAY = ("missing-replica/outage",
         "A failover could lose confirmed writes, which may be only on servers that are unavailable: {servers}")
     UNCOMPARED_FILES = ("missing-replica/files",
