@@ -126,6 +126,8 @@ def test_after_a_proven_failover_no_text_suggests_that_confirmed_writes_are_miss
     made.advance(1)
     (reason,) = (one for one in report(made).failover.reasons if one.code == "missing-replica")
     assert reason.text.startswith("If the master failed now, the failover would wait for 192.0.2.1:6379")
+    made.advance(12)
+    assert happened(made, e.DataLossAssessed)[-1].loss.amount.endswith("the old master may have had later writes")
 
 
 def test_without_flushing_that_choice_is_logged_as_a_guess() -> None:

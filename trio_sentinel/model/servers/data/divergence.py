@@ -26,7 +26,7 @@ GONE_MS: Final = 2000
 """A server without a connection for this long is down. A demotion closes connections for a moment."""
 
 IS_DOWN: Final = "the server has not come back"
-RESTARTED: Final = "the server restarted, and lost what it had only in memory"
+RESTARTED: Final = "the server restarted, so its last offset is not known"
 RESTARTED_EMPTY: Final = "the master restarted without any data"
 UNPLACED: Final = "its data cannot be compared with the master's"
 UNSEEN: Final = "this sentinel did not see its last offset"

@@ -29,7 +29,7 @@ TITLE_MS: Final = 3000
 
 STOPPED_CLEANLY: Final = "it was stopped cleanly"
 FLUSHED: Final = "it had flushed every write before acknowledging it"
-OF_A_FLUSHED_REPLICA: Final = "a replica was promoted with its flushed file. It lacks what it had not received"
+OF_A_FLUSHED_REPLICA: Final = "a restarted replica was promoted, and the old master may have had later writes"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
