@@ -539,8 +539,7 @@ class Code(enum.Enum):
     NOT_FLUSHING = ("not-flushing",
         "Flushing is off on {servers}, unlike on the other servers, so a power failure can lose confirmed writes",
         "Finish the rollout if one is in progress. Otherwise set appendonly yes, appendfsync always, "
-        "no-appendfsync-on-rewrite no and repl-diskless-sync yes there. If they are set, check the log of serve, which "
-        "may be unable to write its record")
+        "no-appendfsync-on-rewrite no and repl-diskless-sync yes there, and run the server under trio-sentinel serve")
     STREAM_READER = ("stream-reader",
         "A tool at {hosts} reads the master's stream and counts for WAIT, so a confirmed write may be on no replica",
         "Connect it to a replica instead. Until then, a failover needs the old master")
