@@ -9,6 +9,7 @@ from __future__ import annotations
 from trio_sentinel.model.effects import Effect
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.observe import links
+from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -22,7 +23,8 @@ def reconnect(s: Situation, master: Master, observed: ServerObservation, effects
         return
     is_calm = s.is_healthy(master) and master.failover is None and pause_of(s, master) is None
     is_old = s.now_ms - (observed.command.opened_at_ms or 0) > s.state.timing.min_link_reconnect_period_ms
-    if not (is_calm and is_old) or observed.next_login:  # a changed password is no fault of the master
+    # A changed password is no fault of the master, and at ``maxclients`` this connection frees slots (``fence.py``).
+    if not (is_calm and is_old) or observed.next_login or profile_of(observed).is_near_maxclients:
         return
     failing = sum(_fails_to_connect(s, master, s.server(master, one)) for one in choice.reachable(s, master))
     if failing > needed and choice.expected(s, master, master_lost=True).address is not None:

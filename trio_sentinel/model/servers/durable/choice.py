@@ -121,7 +121,7 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     overlap = Phrase.BYTES_OF_WRITES(size=size(at_most_bytes)) if at_most_bytes else Phrase.SINCE_MARKER()
     doubts = [overlap] if rivals else []
     if not rule.may_choose(counted, replicas, waited=False):
-        doubts.append(Phrase.LAST_SECOND(servers=_listed(missing)))
+        doubts += [Phrase.LAST_SECOND(servers=_listed(missing))]
     return replace(best, doubt=", and ".join(doubts))
 
 
