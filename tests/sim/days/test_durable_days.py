@@ -8,6 +8,7 @@ from attrs import evolve
 from tests.sim.days.scripted import CRASH, a_day, sides
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached
+from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import judge_seed
@@ -37,6 +38,13 @@ TWO_DEAD = pytest.mark.xfail(reason="two of five hosts are dead, and with W = 1 
 def test_a_fixed_search_finds_nothing(seed: int) -> None:
     (verdict,) = judge_seed(["durable"], seed)
     assert (verdict.is_finding, verdict.broken) == (False, None)
+
+
+@pytest.mark.long
+@pytest.mark.xfail(raises=AssertionError, reason="behind two firewalls, each leader promotes the server on its host")
+def test_the_only_server_that_accepts_new_connections_becomes_the_master() -> None:
+    side = Side(day_of(9201316, "durable"), "durable")
+    assert side.play(lambda side: side.is_settled or side.quiet_ms > 600_000).is_writable
 
 
 def test_without_flushing_a_master_that_only_one_sentinel_reaches_is_not_given_up() -> None:

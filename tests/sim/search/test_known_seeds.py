@@ -10,6 +10,12 @@ UNREPAIRED = {
     ("durable", 8500196): "without serve, the master's older file beats replicas that have caught up unseen",
     ("durable", 8500247): "restarted sentinels cannot place an old master that has freed its backlog unseen",
     ("durable", 8500668): "a master that has freed its backlog saves a dump without a position",
+    ("servers", 9200656): "a replica that restarted as a master frees its backlog, restarts again, and is foreign",
+    ("durable", 9200836): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
+    ("durable", 9201054): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
+    ("durable", 9201030): "a master that is detached just after it changed its replication ID counts as diverged",
+    ("durable", 9200608): "a master changes its replication ID unseen, and restarts from a dump",
+    ("durable", 9201326): "a master changes its replication ID unseen, and restarts from a dump",
 }
 
 
