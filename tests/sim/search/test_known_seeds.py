@@ -23,6 +23,9 @@ UNREPAIRED = {
     ("mixed", 9200536): "a repointed replica's old replication ID makes the new master look restarted",
     ("mixed", 9200955): "peers with new IDs make a master that restarted from its append-only file look foreign",
     ("serve", 9200055): "serve awaits a stale replica, and forces no failover while another is empty",
+    ("serve", 9201805): "a replica whose leader died after promoting it frees its backlog unseen, and is foreign",
+    ("serve", 9201236): "all servers are empty, and serve awaits one that is down because it cannot know that",
+    ("serve", 9201638): "a late report on a clean restart names no replication ID, and so seems to cover a failover",
 }
 
 
