@@ -116,11 +116,11 @@ class Child:
         return code
 
     def clean_up(self) -> None:
-        """End it whatever state it is in."""
-        if self.alive:
-            if self.stopped:
-                self.cont()
-            self._end(signal.SIGKILL)
+        """End it whatever state it is in. It may be exiting by itself, so whether it is alive is not asked first."""
+        if self._popen is not None:
+            self._popen.kill()
+            self._popen.wait(EXIT_SECONDS)
+        self.stopped = False
 
     def output(self) -> str:
         return read_text(self.out_path)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import socket
 import time
 from abc import ABC, abstractmethod
@@ -419,10 +418,7 @@ class RealRig(Rig):
         for line in self._lines:
             line.close()
         for server in self._servers.values():
-            if server.alive:
-                os.kill(server.pid, signal.SIGCONT)
-                server.kill()
-            server.client.close()
+            server.clean_up()
         self._ports.release()
 
 

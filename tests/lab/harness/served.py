@@ -58,9 +58,11 @@ class ServedServer(DataServer):
         super().cont()
 
     def clean_up(self) -> None:
-        if self.alive:
-            self.kill()
+        pid = None
+        with suppress(OSError):  # it may be exiting by itself
+            pid = self.server_pid
         super().clean_up()
+        _signal(pid, signal.SIGKILL)
 
 
 def _signal(pid: int | None, number: int) -> None:
