@@ -26,7 +26,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import NOTHING, Engine
 from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.saves import MAX_HELD
-from trio_sentinel.model.settings import GlobalSettings, MasterSettings
+from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Channel, PeerLink, RunId, ServerLink
@@ -147,6 +147,12 @@ def test_epoch_and_configuration_of_others_are_saved_before_they_are_told(make: 
     assert heard.one(fx.SaveConfig).urgent
     heard.effects += kit.wait(3000).effects
     assert not audible(heard)
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a new replica can confirm writes for 10 s before it is saved")
+def test_in_durable_mode_a_found_replica_is_saved_at_once() -> None:
+    kit = given(replicas=0, extras=ExtraSettings(durable={NAME: 1}))
+    assert kit.info(MASTER, master_info(replicas=(R1,))).one(fx.SaveConfig).urgent
 
 
 def test_found_replica_is_told_at_once_and_saved_soon() -> None:
