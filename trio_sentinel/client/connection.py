@@ -40,10 +40,14 @@ PATIENCE: Final = 10
 class NoAnswer(SentinelError):
     """Why a sentinel or server cannot be queried."""
 
-    def __init__(self, where: Where, reason: Reason) -> None:
+    def __init__(self, where: Where, reason: Reason, *, earlier: Sequence[NoAnswer] = ()) -> None:
+        """`earlier` are the errors of the sentinels that were tried before this one."""
         self.where = where
         self.reason = reason
-        super().__init__(f"{where}: {reason.text}" + (f"\n{reason.hint}" if reason.hint else ""))
+        errors = (*earlier, self)
+        hints = dict.fromkeys(one.reason.hint for one in errors if one.reason.hint)
+        self.lines: tuple[str, ...] = (*(f"{one.where}: {one.reason.text}" for one in errors), *hints)
+        super().__init__("\n".join(self.lines))
 
     @property
     def is_timeout(self) -> bool:

@@ -323,3 +323,40 @@ def test_who_interrupts_a_command_learns_what_goes_on(
     monkeypatch.setattr(Connection, "ask_and_wait", interrupted)
     assert main(["switchover", "mymaster", where]) == 130
     assert "The command may still be executed" in capsys.readouterr().err
+
+
+@pytest.fixture
+def dead() -> Iterator[list[str]]:
+    """Two addresses that refuse connections."""
+    with socket.socket() as one, socket.socket() as other:
+        for bound in (one, other):
+            bound.bind(("127.0.0.1", 0))
+        yield [f"127.0.0.1:{bound.getsockname()[1]}" for bound in (one, other)]
+
+
+@pytest.mark.parametrize("command", ["status", "history"])
+def test_an_unreachable_sentinel_is_not_reported_as_unauthenticated(
+    fake: Fake, dead: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    monkeypatch.setenv(PASSWORD_VARIABLES[0], "open sesame")
+    peers = (SentinelReport(id="c" * 40, address=dead[0], state="down", proven=False),)
+    outlook = FailoverReport(possible=False)
+    master = MasterReport(name="mm", address=dead[1], state="ok", quorum=1, failover=outlook, sentinels=peers)
+    replies = answers("mm", "", port=dead[0].rpartition(":")[2], flags="sentinel,s_down,disconnected,unproven") | {
+        "SENTINEL EXPLAIN": documents.write(StatusReport(sentinel=OwnReport(id="b" * 40), masters=(master,)), 3),
+        "SENTINEL HISTORY": documents.write(HistoryReport(), 3),
+    }
+    main([command, "--json", fake(replies)])
+    out = capsys.readouterr().out
+    assert Code.REFUSED.text in out
+    assert "has not authenticated" not in out
+
+
+@pytest.mark.parametrize("command", ["status", "history"])
+def test_every_sentinel_is_listed_if_none_answers(
+    dead: list[str], capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    assert main([command, "--json", *dead]) != 0
+    out, err = capsys.readouterr()
+    assert all(f"{address}: {Code.REFUSED.text}" in err for address in dead)
+    assert json.loads(out)["error"]["address"] == dead[-1]

@@ -45,15 +45,18 @@ async def look(
 ) -> ClusterReport:
     """Ask the first of `wheres` that answers for everything, and all others for the addresses of the masters. Raises
     NoAnswer when no sentinel answers."""
-    refused: list[Answer] = []
+    errors: list[NoAnswer] = []
     for place, where in enumerate(wheres):
         try:
             report = await _ask_status(where, access, master=master)
         except NoAnswer as error:
-            refused.append(Answer(asked=AskedSentinel(address=str(where), answers=False, reason=error.reason)))
             if place + 1 == len(wheres):
-                raise
+                raise NoAnswer(where, error.reason, earlier=errors) from None
+            errors.append(error)
             continue
+        refused = (
+            Answer(asked=AskedSentinel(address=str(one.where), answers=False, reason=one.reason)) for one in errors
+        )
         more = wheres[place + 1 :]
         found = _others(report, [where, *more]) if others else {}
         asked = await _ask_others(more, found, access, _unproven(report), master)
@@ -189,10 +192,24 @@ def _others(report: StatusReport, known: Sequence[Where]) -> dict[str, Where]:
 
 
 def _unproven(report: StatusReport) -> frozenset[str]:
-    """The ids of those with which the first one does not speak, because they do not authenticate: other processes may
-    have their addresses."""
+    """The ids of those that have not authenticated to the first one, perhaps because they are down. Other processes
+    may have their addresses."""
     known = (sentinel for master in report.masters for sentinel in master.sentinels)
     return frozenset(one.id for one in known if one.proven is False and one.state != "ok")
+
+
+async def why_not_asked(where: Where, access: Access) -> Reason:
+    """The reason to report for a peer that must not get the password. A peer that is down cannot authenticate, so a
+    plain TCP connection checks for that first. Nothing is sent on it."""
+
+    async def hang_up(connection: Connection) -> None:
+        raise NoAnswer(where, UNPROVEN)
+
+    try:
+        async with open_connection(where, Access(timeout_s=access.timeout_s), check=hang_up):
+            return UNPROVEN
+    except NoAnswer as error:
+        return error.reason
 
 
 async def _ask_others(
@@ -203,7 +220,8 @@ async def _ask_others(
     async def ask(sentinel: tuple[str | None, Where]) -> Answer:
         run_id, where = sentinel
         if run_id in unproven and access.password is not None:
-            return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=UNPROVEN))
+            reason = await why_not_asked(where, access)
+            return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=reason))
         return await _ask_briefly(where, access, run_id, master)
 
     return await at_once(ask, [*((None, where) for where in named), *found.items()])

@@ -12,12 +12,12 @@ from attrs import evolve, frozen
 
 from trio_sentinel.cli.client.cluster import (
     MAX_ASKED,
-    UNPROVEN,
     ask_masters,
     explained,
     unknown_master,
+    why_not_asked,
 )
-from trio_sentinel.client.access import Access, Where, parse_where
+from trio_sentinel.client.access import Access, Unusable, Where, parse_where
 from trio_sentinel.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.reports.history import HistoryReport
@@ -66,17 +66,18 @@ async def ask_everybody(
     places = dict.fromkeys(map(str, wheres))
     refused: list[NoAnswer] = []
     silent: dict[str, NoHistory] = {}
+    unproven: set[str] = set()
     for where in wheres if others else ():
         try:
             for place, proven in (await _find_others(where, access, master)).items():
                 if place not in places and not proven and access.password is not None:
-                    silent[place] = NoHistory(address=place, reason=UNPROVEN)
+                    unproven.add(place)
                 places.setdefault(place)
             break
         except NoAnswer as error:
             refused.append(error)
             if len(refused) == len(wheres):
-                raise
+                raise NoAnswer(where, error.reason, earlier=refused[:-1]) from None
     histories: dict[str, SentinelHistory] = {}
     known: dict[str, str] = {}  # how each sentinel is called, by its id
 
@@ -94,9 +95,16 @@ async def ask_everybody(
         elif all(history.id != my_id for history in histories.values()):  # one process may have two addresses
             histories[place] = SentinelHistory(address=place, id=my_id, report=report)
 
+    async def probe(place: str) -> None:
+        try:
+            reason = await why_not_asked(parse_where(place), access)
+        except Unusable as error:  # it announces port 0
+            reason = because(Code.NETWORK, error=str(error))
+        silent[place] = NoHistory(address=place, reason=reason)
+
     async with trio.open_nursery() as nursery:
-        for place in places.keys() - silent.keys():
-            nursery.start_soon(ask, place)
+        for place in places:
+            nursery.start_soon(probe if place in unproven else ask, place)
     found = tuple(_named(histories[place], known) for place in places if place in histories)
     return found, tuple(silent[place] for place in places if place in silent)
 

@@ -64,11 +64,9 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
 
 def refuse(error: NoAnswer, *, as_json: bool) -> None:
     """Report why no sentinel could be asked."""
-    reason = error.reason
     if as_json:
         print_json({"error": error_document(error)})
-    text = safe(f"{error.where}: {reason.text}")
-    print_error(f"{text}\n{safe(reason.hint)}" if reason.hint else text)
+    print_error("\n".join(map(safe, error.lines)))
 
 
 def error_document(error: NoAnswer) -> dict[str, str]:
