@@ -447,6 +447,8 @@ class WentDown(Struct, frozen=True, kw_only=True):
     """How long the master had gone without a valid reply."""
     never_worked: bool = False
     """True if this sentinel has not seen it work as the master, so `failing_ms` is a lower bound."""
+    worked_ago_ms: Millis | None = None
+    """Otherwise, the time since its last INFO as a working master."""
     hint: str = ""
     """Advice for an operator, in case this was unintended."""
     at_ms: Millis

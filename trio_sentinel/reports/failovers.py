@@ -137,12 +137,30 @@ def _is_master(entry: JournalEntry) -> bool:
 
 def _went_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
     if _is_master(entry):
-        progress.down = entry
+        progress.down = _unfinished_outage(progress, entry) or entry
+
+
+def _unfinished_outage(progress: _Progress, down: JournalEntry) -> JournalEntry | None:
+    """The start of the previous outage, if `down` continues it. ``-sdown`` only means that the server replies. An
+    outage ends when it is reinstated, is seen working as the master, or stays up for long enough to be seen."""
+    if progress.recovered is None:
+        return None
+    outage, reply = progress.recovered
+    if outage.down is None or _before(down, "failing_ms") - reply.at > NEWS:
+        return None
+    worked_at = None if down.fields.get("never_worked") else _before(down, "worked_ago_ms")
+    ends = filter(None, (worked_at, outage.reinstated_at, progress.reinstated_at))
+    return None if any(at >= outage.down.at for at in ends) else outage.down
+
+
+def _before(entry: JournalEntry, duration: str) -> datetime:
+    """The time of the entry, minus the milliseconds in its field `duration`."""
+    return entry.at - timedelta(milliseconds=entry.fields.get(duration, 0))
 
 
 def _came_back(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
     if _is_master(entry):
-        progress.recovered = _Progress(down=progress.down, agreed=progress.agreed, votes=progress.votes), entry
+        progress.recovered = replace(progress, recovered=None), entry
         progress.down = progress.agreed = progress.reinstated_at = None
 
 

@@ -13,7 +13,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from trio_sentinel.reports.failovers import TOO_FEW_VOTES
-from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry, PhaseTime
 from trio_sentinel.reports.losses import best_losses, located
 
 SAME: Final = timedelta(seconds=30)
@@ -138,7 +138,36 @@ def _completed(best: FailoverRecord, others: Iterable[FailoverRecord]) -> Failov
             if getattr(best, name) is None and getattr(other, name) is not None
         }
         best = replace(best, **missing)
+        best = _backdated(best, other)
     return best
+
+
+def _backdated(record: FailoverRecord, other: FailoverRecord) -> FailoverRecord:
+    """`record` with the part of the outage that its sentinel missed, and that `other` covers. A sentinel that saw the
+    master work has missed nothing: one that lost the master sooner was partitioned from it."""
+    if not (record.began_earlier and record.gap()):
+        return record
+    own_ms, other_ms = record.failing_ms or 0, other.failing_ms or 0
+    # Clock skew can inflate the first difference, and late news of the result the second.
+    missed_ms = min(
+        (record.started_at - other.started_at) // timedelta(milliseconds=1) + other_ms - own_ms,
+        sum(part.ms for part in other.gap()) - sum(part.ms for part in record.gap()),
+    )
+    if missed_ms <= 0:
+        return record
+    failing_ms = min(other_ms, own_ms + missed_ms)
+    sooner_ms = own_ms + missed_ms - failing_ms
+    phases = {"agreement": sooner_ms}
+    for phase in record.phases:
+        phases[phase.name] = phases.get(phase.name, 0) + phase.ms
+    return replace(
+        record,
+        started_at=record.started_at - timedelta(milliseconds=sooner_ms),
+        failing_ms=failing_ms,
+        began_earlier=other.began_earlier,
+        offline_ms=other.offline_ms,
+        phases=tuple(PhaseTime(name=name, ms=ms) for name, ms in phases.items()),
+    )
 
 
 def _in_order(times: Sequence[datetime]) -> list[datetime]:

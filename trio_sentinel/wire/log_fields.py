@@ -173,7 +173,11 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
         event, config_epoch=event.epoch, reported_by=None if event.by is None else event.by.name
     ),
     e.WentDown: lambda event: _about(
-        event, why=event.why or None, failing_ms=event.failing_ms, never_worked=event.never_worked or None
+        event,
+        why=event.why or None,
+        failing_ms=event.failing_ms,
+        never_worked=event.never_worked or None,
+        worked_ago_ms=event.worked_ago_ms,
     ),
     e.CameBack: _about,
     e.AgreedDown: lambda event: _about(

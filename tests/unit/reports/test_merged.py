@@ -90,3 +90,19 @@ def test_a_journal_that_cannot_be_read_is_no_quiet_year() -> None:
         "a:26379 has no history from before its last start. Its journal is unavailable: the disk is full",
         "a:26379 has lost 2,000 journal entries that could not be written",
     )
+
+
+def test_only_a_leader_that_missed_the_start_of_the_outage_takes_it_from_another_sentinel() -> None:
+    minute = timedelta(minutes=1)
+    led = replace(LED, ended_at=THEN + timedelta(seconds=1), failing_ms=0, began_earlier=True)
+    seen = replace(led, started_at=THEN - minute, failing_ms=5000, began_earlier=False, phases=())
+
+    def downtime(leader: FailoverRecord, other: FailoverRecord) -> tuple[int, bool]:
+        (one,) = merged([history("a", leader), history("b", other)]).failovers
+        return sum(part.ms for part in one.failover.gap()), one.failover.began_earlier
+
+    informed_late = replace(seen, ended_at=THEN + minute)
+    slow_clock = replace(seen, started_at=seen.started_at - minute, ended_at=seen.ended_at - minute)
+    assert {downtime(led, other) for other in (seen, informed_late, slow_clock)} == {(66_000, False)}
+    assert downtime(led, replace(seen, began_earlier=True)) == (66_000, True)
+    assert downtime(replace(led, began_earlier=False), seen) == (1000, False)

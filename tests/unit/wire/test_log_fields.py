@@ -106,7 +106,7 @@ def test_the_page_names_every_field() -> None:
     full: list[e.Event] = [
         e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0, doubt="30 bytes of writes"),
         e.WentDown(subject=MASTER, address=ONE, run_id=None, why="it refuses the login", failing_ms=5000, at_ms=0),
-        e.WentDown(subject=MASTER, address=ONE, run_id=None, never_worked=True, at_ms=0),
+        e.WentDown(subject=MASTER, address=ONE, run_id=None, never_worked=True, worked_ago_ms=1, at_ms=0),
         e.FailoverAborted(subject=MASTER, reason=e.Abort.NOT_ELECTED, retry_at_ms=1, at_ms=0),
         e.FailoverStarted(
             subject=MASTER, epoch=1, mode=FailoverMode.COORDINATED, attempt_at_ms=0, at_ms=0, order=drain

@@ -21,7 +21,16 @@ from trio_sentinel.reports.losses import DATA_LOSS, loss_of
 from trio_sentinel.reports.merged import DIFFERS, MergedHistory, SeenEntry
 from trio_sentinel.terminal import counted
 
-SHORTENED: Final = ("instance_type", "name", "host", "port", "election_in_ms", "failing_ms", "never_worked")
+SHORTENED: Final = (
+    "instance_type",
+    "name",
+    "host",
+    "port",
+    "election_in_ms",
+    "failing_ms",
+    "never_worked",
+    "worked_ago_ms",
+)
 ALARMS: Final = ("+sdown", "+odown", "+tilt", "-failover-abort", "disk-failed")
 STEPS: Final = (
     "+new-epoch",

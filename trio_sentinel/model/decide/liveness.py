@@ -174,8 +174,9 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
             }
             why, crashed = _why_down(s, master, found), Code.MASTER_GONE in found
             event = replace(event, why=why, crashed=crashed, hint=hint, failing_ms=failing_ms(s, master))
-            never_worked = s.server(master).wrote_at_ms is None
-            event = replace(event, never_worked=never_worked, host_silent=Code.HOST_SILENT in found)
+            worked_at_ms = s.server(master).wrote_at_ms
+            event = replace(event, worked_ago_ms=None if worked_at_ms is None else s.now_ms - worked_at_ms)
+            event = replace(event, never_worked=worked_at_ms is None, host_silent=Code.HOST_SILENT in found)
         yield event
     for replica in master.replicas.values():
         observed = s.server(master, replica.address)
