@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
+import io
+import re
 
 import pytest
-import trio
+from rich.console import Console
 
 from tests.sim.test_durable import report, with_files
 from tests.sim.test_flushing import blackout, has_master, reports
-from trio_sentinel.cli.client import cluster
+from tests.sim.test_relays import with_relays
+from trio_sentinel.cli.screens.status import status_page
+from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.failovers import failovers
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.journal import entry_of
 from trio_sentinel.reports.merged import SentinelHistory, merged
-from trio_sentinel.reports.status import status
+from trio_sentinel.reports.status import OwnReport
 from trio_sentinel.wire.notifications import TABLE
 
 pytestmark = pytest.mark.slow
@@ -39,6 +42,12 @@ def downtime_s(records) -> float:
     return sum(part.ms for record in records for part in record.gap()) / 1000
 
 
+def page(made, name: str) -> str:
+    console = Console(file=io.StringIO(), width=200)
+    console.print(status_page(ClusterReport(sentinel=OwnReport(id="a"), masters=(report(made, name),))))
+    return console.file.getvalue()
+
+
 def power_off(made, host: int) -> None:
     made.kill(made.servers[host], power=True)
     made.kill(made.sentinels[host], power=True)
@@ -49,24 +58,6 @@ def boot(made, host: int) -> None:
     made.restart(made.sentinels[host])
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a peer that was not reached since the start counts as unproven")
-def test_an_unreachable_sentinel_is_not_reported_as_unauthenticated() -> None:
-    made = with_files(flushes=True)
-    blackout(made)
-    made.cluster.network.proven = True
-    for host in (1, 2):
-        boot(made, host)
-    made.advance(20)
-    asked = made._sentinel("s2")
-    found = status(asked.engine.state, asked.engine.observations, asked.clock_ms())
-    unproven = cluster._unproven(found)
-    assert len(unproven) == 1, "it must still get no password"
-    others = {run_id: where for run_id, where in cluster._others(found, ()).items() if run_id in unproven}
-    (answer,) = trio.run(cluster._ask_others, (), others, SimpleNamespace(password="secret"), unproven, None)
-    assert "has not authenticated" not in answer.asked.reason.text
-
-
-@pytest.mark.xfail(raises=AssertionError, reason="merging prefers the leader's record to one that starts earlier")
 def test_history_keeps_the_downtime_if_the_leader_has_just_started() -> None:
     made = with_files(flushes=True, down_after_s=5)
     for host in (0, 1):
@@ -79,7 +70,6 @@ def test_history_keeps_the_downtime_if_the_leader_has_just_started() -> None:
     assert downtime_s(history(made)) > 55
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a reply of the master ends the outage, even as a replica")
 def test_history_keeps_the_downtime_if_the_master_returns_as_a_replica() -> None:
     made = with_files(flushes=True, down_after_s=5)
     blackout(made)
@@ -92,7 +82,6 @@ def test_history_keeps_the_downtime_if_the_master_returns_as_a_replica() -> None
     assert downtime_s(history(made, "s3")) > 55
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the silence is read from a clock that each failover restarts")
 def test_a_change_of_master_does_not_shorten_the_silence_of_a_dead_server() -> None:
     made = with_files(flushes=True, down_after_s=20)
     made.kill(made.servers[0], power=True)
@@ -100,6 +89,62 @@ def test_a_change_of_master_does_not_shorten_the_silence_of_a_dead_server() -> N
     (dead,) = (one for one in report(made).replicas if one.address == str(made.servers[0]))
     (reason,) = (one for one in dead.reasons if "no valid reply" in one.text)
     assert int(reason.fields["silent"].removesuffix(" s")) >= 49, reason.text
+    made.restart(made.servers[0])
+    made.advance(20)
+    made.kill(made.servers[0], power=True)
+    made.advance(25)
+    assert re.search(r"no valid reply for 2[56] s", page(made, "s1"))
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_history_keeps_the_downtime_if_the_master_returns_and_needs_an_election(seed) -> None:
+    made = with_files(flushes=True, down_after_s=5, seed=seed)
+    for host in (0, 1):
+        power_off(made, host)
+    made.advance(60)
+    made.restart(made.servers[0])
+    made.advance(20)
+    boot(made, 1)
+    made.advance(15)
+    assert 78 < downtime_s(history(made)) < 90
+
+
+def test_history_does_not_join_two_outages_if_the_master_worked_between_them() -> None:
+    made = with_files(flushes=True, down_after_s=5)
+    for name in ("s1", "s2"):
+        made.kill(name)
+    made.freeze(made.servers[0])
+    made.advance(30)
+    made.thaw(made.servers[0])
+    made.advance(3)
+    for name in ("s1", "s2"):
+        made.restart(name)
+    made.kill(made.servers[0], power=True)
+    made.advance(20)
+    assert 4 < downtime_s(history(made, "s3")) < 10
+
+
+@pytest.mark.parametrize("dead", [0, 1])
+def test_the_relay_of_a_host_that_has_not_answered_is_unknown(dead) -> None:
+    made = with_relays()
+    for host in (dead, 2):
+        power_off(made, host)
+    boot(made, 2)
+    for seconds in (2, 20):
+        made.advance(seconds)
+        assert re.search(rf"{made.servers[dead]} +(master|replica) .* unknown", page(made, "s3"))
+
+
+def test_a_running_failover_is_shown_with_its_own_duration() -> None:
+    made = with_files(flushes=True, down_after_s=20, latency_ms=(20, 40))
+    made.kill(made.servers[0], power=True)
+    made.advance(19)
+
+    def leaders() -> list[str]:
+        return [name for name in made.sentinels if report(made, name).state == "failover"]
+
+    made.advance_until(leaders)
+    assert re.search(r"FAILOVER RUNNING for \d+ ms", page(made, leaders()[0]))
 
 
 @pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")

@@ -114,6 +114,8 @@ class FailoverReport(Struct, frozen=True, kw_only=True):
     awaits: Reason | None = None
     led_elsewhere: bool = False
     """True if this sentinel cannot vote, so only another could lead."""
+    running_ms: int | None = None
+    """Time since the failover in progress began, if known."""
 
 
 class MasterReport(Struct, frozen=True, kw_only=True):
@@ -309,6 +311,7 @@ def report_of_master(
         myself,
         *(_peer(state, observations, master, master.peers[one], why) for one, why in outlook.sentinels.items()),
     )
+    began_at_ms = None if master.failover is None else observations.masters[master.name].attempted_at_ms
     report = MasterReport(
         name=master.name,
         address=shown(state, master.current_address),
@@ -326,6 +329,7 @@ def report_of_master(
             phase=None if master.failover is None else PHASE_WORDS[type(master.failover.phase)],
             awaits=outlook.awaits,
             led_elsewhere=outlook.led_elsewhere,
+            running_ms=None if began_at_ms is None else now_ms - began_at_ms,
         ),
         replicas=replicas,
         sentinels=sentinels,

@@ -193,8 +193,9 @@ def heading(report: ClusterReport, master: MasterReport) -> Text:
     elif master.state == "ok" and _severity(report, master) != GOOD:
         word, style = "degraded", POOR
     title = _title(master, word, style)
-    if master.down_ms is not None:
-        title.append(f" for {page.length(master.down_ms)}", style=style)
+    state_ms = master.failover.running_ms if master.state == "failover" else master.down_ms
+    if state_ms is not None:
+        title.append(f" for {page.length(state_ms)}", style=style)
     if master.failover.phase is not None:
         title.append(f" ({safe(master.failover.phase)})", style=QUIET)
     return title
@@ -234,9 +235,16 @@ def _servers(master: MasterReport) -> RenderableType:
     rows = [first, *(_replica(master, one) for one in replicas)]
     if any(relays):
         titles.append("RELAY")
-        states = ("none" if one is None else one.state for one in relays)
+        states = (_relay_state(master), *map(_relay_state, replicas))
         rows = [(*row[:-1], say(it, RELAY_STYLES.get(it, POOR)), row[-1]) for row, it in zip(rows, states, strict=True)]
     return page.table((*titles, "NEXT MASTER?"), rows, right=(3, 4))
+
+
+def _relay_state(server: MasterReport | ReplicaReport) -> str:
+    """A server reports its own relay, so only one that has answered, with its version, is known to have none."""
+    if server.relay is not None:
+        return server.relay.state
+    return "unknown" if server.version is None else "none"
 
 
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:

@@ -179,6 +179,7 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
     timer = s.observations.masters[name]
     for observed in timer.servers.values():
         if observed.address != but:
+            observed.uncounted_silence_ms += s.now_ms - observed.last_ok_at_ms
             observed.last_ok_at_ms = observed.last_pong_at_ms = s.now_ms
             if observed.ping_since_ms is not None:
                 observed.ping_since_ms = s.now_ms

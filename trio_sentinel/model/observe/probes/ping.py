@@ -125,7 +125,7 @@ def note_answer(s: Situation, observed: ServerObservation | PeerObservation, *, 
     if well:
         if isinstance(observed, PeerObservation):
             support.note_pong(s, observed)
-        observed.last_ok_at_ms = s.now_ms
+        observed.last_ok_at_ms, observed.uncounted_silence_ms = s.now_ms, 0
         observed.ping_since_ms = None
         observed.hello_is_ping = False
         if observed.denied:  # we are logged in, but a right or a command may be missing
