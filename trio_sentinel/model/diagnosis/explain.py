@@ -11,7 +11,7 @@ from trio_sentinel.model import views
 from trio_sentinel.model.decide import liveness, member_expiry
 from trio_sentinel.model.diagnosis import advice, blockers, durability, master_health, outage, progress
 from trio_sentinel.model.diagnosis.causes import Diagnosis
-from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica, with_full_silence
+from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.peers import candidacy, silence
 from trio_sentinel.model.reasons.reason import NO_VOTES, Code, Reason, can_vote
@@ -73,7 +73,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     if master.o_down:
         s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if candidacy.is_candidate(other))
     moved = master.failover is not None and master.failover.mode is FailoverMode.COORDINATED
-    ranking = with_full_silence(s, master, ranking_for(s, master, Purpose.SWITCHOVER if moved else Purpose.AUTOMATIC))
+    ranking = ranking_for(s, master, Purpose.SWITCHOVER if moved else Purpose.AUTOMATIC)
     missing = sum(silence.is_missing(s, peer) and not peer.s_down for peer in master.peers.values())
     quorum = views.ckquorum(state, master, observations, missing=missing)
     own, leaving = quorum.problems, member_expiry.expected(s, master)

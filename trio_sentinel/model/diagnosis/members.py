@@ -94,18 +94,6 @@ def _until_forgotten(reason: Reason, s: Situation, successor: Address, at_ms: Mi
     return noted(reason, note, successor=shown(s.state, successor), left=length(at_ms - s.now_ms))
 
 
-def with_full_silence(s: Situation, master: Master, ranking: Ranking) -> Ranking:
-    """`ranking` for a report. Decisions count a server's silence from the last change of master at the earliest, but
-    an operator needs the time since its last valid reply."""
-    refused = dict(ranking.refused)
-    for address, reason in ranking.refused.items():
-        if reason.code == Code.REPLICA_DOWN.code:
-            observed = s.server(master, address)
-            silent_ms = s.now_ms - observed.last_ok_at_ms + observed.uncounted_silence_ms
-            refused[address] = with_error(because(Code.REPLICA_DOWN, silent=length(silent_ms)), observed.ping_error)
-    return replace(ranking, refused=refused)
-
-
 def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking, leaving: Leaving) -> ReplicaOutlook:
     """The place of a replica in `ranking`, with the causes."""
     address = replica.address

@@ -163,7 +163,8 @@ def disqualified(
     if observed.command.open and observed.foreign_reason:
         return identity.foreign_server(s, master, replica.address)
     if replica.s_down:
-        return with_error(because(Code.REPLICA_DOWN, silent=length(ok_ago_ms)), observed.ping_error)
+        silent = length(ok_ago_ms + observed.uncounted_silence_ms)
+        return with_error(because(Code.REPLICA_DOWN, silent=silent), observed.ping_error)
     if not observed.command.open:
         return because(Code.UNCONNECTED)
     if replica.address.host in s.observations.addresses and (twin := _twin(s, master, replica)) is not None:
