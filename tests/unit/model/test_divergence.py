@@ -104,15 +104,15 @@ def test_salvaged_deletions_are_a_loss_if_no_key_has_expired(removed_keys: int, 
     assert after(kit, follower("B", 5000)).amount == amount
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a salvage counts from the fork, even if that is only a lower bound")
 def test_salvaged_commands_are_no_proven_loss_if_the_file_of_the_master_may_have_them() -> None:
     kit = healthy(aof_bytes=6000)
     kit.info(MASTER, old_master(1, run_id=RESTARTED, replid="B", aof_bytes=16_000, replicas=(R1, R2)))
     kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 13_000, master_link_up=False, keys=9))
-    kit.hear(SalvageEnded(ServerLink(NAME, R2), SalvageResult(commands=7)))
+    kit.hear(SalvageEnded(ServerLink(NAME, R2), SalvageResult(path="/salvage/1", commands=7)))
     kit.info(R1, replica_info(run_id=FIRST, replid="B", repl_offset=1, keys=9))
     copied = replica_info(run_id=SECOND, replid="B", repl_offset=1, keys=9)
-    assert after(kit, *[copied] * 12, server=R2).verdict != "lost"
+    loss = after(kit, *[copied] * 12, server=R2)
+    assert (loss.verdict, loss.commands, loss.salvaged) == ("unknown", None, "/salvage/1")
 
 
 def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:

@@ -249,7 +249,7 @@ def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why:
         epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
         bytes=None if verdict == "unknown" else tail.size,
         exact=tail.is_exact,
-        commands=salvage.commands,
+        commands=None if tail.is_estimated else salvage.commands,
         pending=pending,
         why="" if tail.is_exact and verdict != "unknown" else why,
         salvaged=salvage.path,
@@ -273,10 +273,11 @@ def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
 
 def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) -> Verdict:
     """A salvage has counted the writes, but cannot tell a client's deletion from expiry. Without one, the counters of
-    INFO give bounds."""
+    INFO give bounds. So they do if the fork is an estimate, because the salvage then begins too early."""
     old, mark, salvage = tail.holdings, tail.mark, tail.salvage
     removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
-    if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0):
+    has_writes = (salvage.commands or 0) > (salvage.deletions if removed_keys else 0)
+    if has_writes and not tail.is_estimated:
         return "lost"
     if salvage.commands == 0 and tail.is_exact:
         return "none"
@@ -285,6 +286,6 @@ def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) ->
     began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
     found = writes.beyond(s, master, old, kept, size=tail.size, length_ms=length_ms, removed_keys=max(0, removed_keys))
-    if found.at_least and not (salvage.commands or tail.is_from_replica_file):
+    if found.at_least and (has_writes or not salvage.commands) and not tail.is_from_replica_file:
         return "lost"
     return "unknown" if not tail.is_exact else "possible" if found.at_most else "none"
