@@ -73,7 +73,7 @@ def test_with_flushing_a_write_that_no_server_kept_is_a_finding(monkeypatch) -> 
     scene.assert_one_write_has_no_excuse()
 
 
-def test_with_everysec_a_power_failure_excuses_the_last_two_seconds() -> None:
+def test_with_everysec_a_power_failure_excuses_what_was_not_flushed() -> None:
     scene = Scene(dump_ms=1000)
     scene.restart(scene.master, scene.holder, power=True)
     scene.promote_lagging()

@@ -89,7 +89,7 @@ class Meter:
     def confirmed(self, write: Any) -> None:
         """As many replicas have a write as its client waits for."""
         if (entry := self._unconfirmed.pop(id(write), None)) is not None:
-            entry.confirmed, entry.confirmed_at_ms = True, self._truth.now_ms
+            entry.confirmed = True
 
     def salvaged(self, server: Server, has: Callable[[Any], bool]) -> None:
         """A salvage of `server` is on disk. `has` returns whether it contains a write."""

@@ -119,7 +119,6 @@ class Accepted:
     acknowledged: bool = False
     confirmed: bool = False
     """Whether WAIT can have returned for it."""
-    confirmed_at_ms: int = 0
     salvaged: bool = False
 
 

@@ -66,7 +66,8 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
         return "a replica that the master has listed does not exist"
     if len(servers) - len(clear) > replicas:
         return "more than W servers are unreachable"
-    is_doubtful = len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas
+    readable = [one for one in clear if not _turns_away(one, deciding)]
+    is_doubtful = len(readable) < len(servers) and len(servers) - sum(map(_is_intact, readable)) > replicas
     if is_doubtful and not any(_is_flushed_master(cluster, name, one) for one in clear):
         return "a missing server may have the only copy of a write, because others have restarted"
     if all(one.life > 1 and one.never_linked and one.aof_bytes is None for one in servers) and _is_unsaved(
@@ -76,6 +77,12 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     if all(server.priority == 0 for server in clear if server.master is not None):
         return "no replica may be promoted"
     return None
+
+
+def _turns_away(server: FakeServer, sentinels: Sequence[SimSentinel]) -> bool:
+    """Whether a server is at ``maxclients``, and none of these sentinels has a connection from before."""
+    owners = (one.owner for one in server.connections.values() if not one.is_turned_away)
+    return server.limits.is_full(server.world.now_ms) and not any(one in sentinels for one in owners)
 
 
 def _is_unsaved(cluster: Cluster, name: str) -> bool:
@@ -97,5 +104,6 @@ def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:
 
 def _is_intact(server: FakeServer) -> bool:
     """Whether it has had a link since its start, for long enough that sentinels can know that it has caught up."""
-    stopped_at_ms = server.world.now_ms if server.link_up else server.link_lost_at_ms
-    return not server.never_linked and (server.life == 1 or stopped_at_ms - server.linked_at_ms > CAUGHT_UP_MS)
+    # A silent link stays up until repl-timeout.
+    linked_ms = min(server.master_seen_at_ms, server.current_at_ms) - server.linked_at_ms
+    return not server.never_linked and (server.life == 1 or linked_ms > CAUGHT_UP_MS)

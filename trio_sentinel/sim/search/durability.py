@@ -12,10 +12,9 @@ from trio_sentinel.sim.meter.exposure import Exposure
 from trio_sentinel.sim.meter.losses import Loss, LossClass
 from trio_sentinel.sim.properties.broken import abstain, require
 
-UNFLUSHED_MS: Final = 2000
 BY_OPERATOR: Final = "an operator accepted the loss"
 DESTROYED: Final = "a disk was destroyed, and no other server kept the write"
-UNFLUSHED: Final = "everysec: a server lost power within 2 s of the write"
+UNFLUSHED: Final = "everysec: a server lost power before it had flushed the write"
 NOT_REWRITTEN: Final = "everysec: a server restarted before it had stored a full resynchronisation"
 RESTARTED: Final = "without serve or append-only files: more than W servers restarted before they caught up"
 
@@ -41,11 +40,10 @@ def excuse(cluster: Cluster, name: str, write: Exposure) -> str | None:
     servers = [cluster.servers[address] for address, home in cluster.master_names.items() if home == name]
     has_counted_files = all(isinstance(one, ServedServer) and one.disk.mode is Persistence.AOF for one in servers)
     is_everysec = has_counted_files and any(one.disk.period_ms for one in servers)
-    was_recent = write.power_failed_after_ms is not None and write.power_failed_after_ms <= UNFLUSHED_MS
     excuses = {
         BY_OPERATOR: write.by_operator,
         DESTROYED: has_counted_files and write.is_destroyed,
-        UNFLUSHED: is_everysec and was_recent,
+        UNFLUSHED: is_everysec and write.was_unflushed,
         NOT_REWRITTEN: is_everysec and write.awaited_rewrite,
         RESTARTED: not has_counted_files and write.restarted > cluster.extras.confirmations(name),
     }
