@@ -88,7 +88,6 @@ def test_status_promises_what_the_weakest_server_keeps() -> None:
     assert (report(deployment()).promise, report(deployment(durable_replicas=0)).promise) == ("memory", None)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="one server without a note of serve is taken for the first master")
 def test_one_replica_without_serve_weakens_the_promise() -> None:
     made = with_files()
     servers(made)[2].tail_is_counted = False

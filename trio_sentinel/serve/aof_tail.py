@@ -55,10 +55,11 @@ class _Truncated(Exception):
     """The file ends inside a command."""
 
 
-async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> FileEnd | None:
+async def position_note(conf: ServerConf, *, saw_exit: bool = False, is_master: bool = False) -> FileEnd | None:
     """The note for the title of a server that is about to load its files; None if their position is unknown. One
-    without a file yet gets a note too, so that the sentinels know from the first day that its file will be read."""
-    if (tail := await read_tail_in_time(conf)) is None:
+    without a file yet gets a note too, so that the sentinels know from the first day that its file will be read. The
+    file of one that starts as the master is compared with no other."""
+    if is_master or (tail := await read_tail_in_time(conf)) is None:
         return FileEnd(None, 0) if conf.appendonly and not uses_aof(conf) else None
     whole = is_whole(conf, Title(position=FileEnd(*tail)).render().strip(), saw_exit=saw_exit)
     return FileEnd(*tail, is_whole=whole, noted_at_s=int(time.time()))

@@ -130,7 +130,7 @@ class Supervisor:
                 with self._preparing:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
-                    position = None if master is None else await position_note(plan.conf, saw_exit=saw_exit)
+                    position = await position_note(plan.conf, saw_exit=saw_exit, is_master=master is None)
                     carried, now_s = await carried_count(plan.conf), int(time.time())
                     notes = Title(
                         position=position,

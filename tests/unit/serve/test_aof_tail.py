@@ -111,6 +111,7 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
 async def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
     paths = {"aof_dir": str(tmp_path / "appendonlydir"), "aof_file": str(tmp_path / "appendonly.aof")}
     assert await position_note(ServerConf(appendonly=True, **paths)) == FileEnd(None, 0)
+    assert await position_note(ServerConf(appendonly=True, **paths), is_master=True) == FileEnd(None, 0)
     assert await position_note(ServerConf(appendonly=False, **paths)) is None
 
 

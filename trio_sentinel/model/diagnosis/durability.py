@@ -35,7 +35,7 @@ Promise: TypeAlias = Literal["flushed", "last-seconds", "memory"]
 
 def promise(s: Situation, master: Master) -> Promise | None:
     """What confirmed writes survive (docs/durability.md), by the weakest server that has reported. None if none has, or
-    without durable mode. The first master gets no note of its position, so that is asked only of the others."""
+    without durable mode."""
     servers = [s.server(master, one) for one in membership.members(master)] if s.confirmations(master) else []
     if not (known := [one for one in servers if one.data is not None and one.durability.settings]):
         return None
@@ -44,8 +44,8 @@ def promise(s: Situation, master: Master) -> Promise | None:
     if all(map(flushing.is_on, known)):
         return "flushed"
     has_files = all(one.data is not None and one.data.aof_bytes is not None for one in known)
-    unread = sum(Title.of(one.durability.settings).position is None for one in known)
-    is_served = unread <= 1 and unread < len(known) and not any(profile_of(one).has_one_aof for one in known)
+    titles = (Title.of(one.durability.settings) for one in known)
+    is_served = all(one.is_from_serve for one in titles) and not any(profile_of(one).has_one_aof for one in known)
     return "last-seconds" if has_files and is_served else "memory"
 
 

@@ -74,6 +74,11 @@ class Title(Struct, frozen=True):
                 text = note.pattern.sub("", text) + ("" if value is None else f" {note.name}={note.render(value)}")
         return text
 
+    @property
+    def is_from_serve(self) -> bool:
+        """Whether it has any note that ``serve`` writes."""
+        return self != self.for_next_process()
+
     def for_next_process(self) -> Title:
         """Without the notes that end with the server's process."""
         return replace(self, **{note.field: None for note in NOTES if note.lifetime is Lifetime.PROCESS})
