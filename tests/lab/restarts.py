@@ -47,10 +47,6 @@ class Deployment:
             server.follow([one.port for one in self.sentinels])
             server.spawn()
         self.lab.wait_acquainted(self.sentinels, replicas=2)
-        self.lab.wait_until(
-            lambda: all(one.conf().count("sentinel known-replica ") == 2 for one in self.sentinels),
-            "all sentinels have saved the replicas",
-        )
         self.write(*(f"key{number}" for number in range(KEYS)))
         return self.servers
 

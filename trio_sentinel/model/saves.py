@@ -45,6 +45,17 @@ MAX_UNPUBLISHED: Final = 10_000
 """At most this many announcements are kept while saves fail."""
 MAX_HELD: Final = 8192
 """The effects of at most this many inputs wait for the disk; see `Saves.is_full`."""
+JOIN_MS: Final = 200
+JOIN_SHARE: Final = 20
+MAX_JOIN_MS: Final = 10_000
+ABOUT_HOLDERS: Final = (e.ReplicaFound, e.HoldersChanged, e.ProcessesChanged, e.HistoryFound)
+"""In durable mode these say which servers must be compared after a power failure, so their save is never delayed."""
+
+
+def join_ms(last_save_ms: Millis) -> Millis:
+    """How long a save that is not urgent is delayed, so that one save serves several requests: a start with a thousand
+    masters changes a large file a thousand times."""
+    return min(max(JOIN_MS, JOIN_SHARE * last_save_ms), MAX_JOIN_MS)
 
 
 class _Promise(Struct, frozen=True):
@@ -94,13 +105,16 @@ class Saves:
         durable = any(event.durable for event in events)
         if durable or (save_soon and any(type(event) in e.SAVED_SOON for event in events)):
             self.version += 1
-            silent.insert(0, SaveConfig(self.version, urgent=durable))
+            silent.insert(0, SaveConfig(self.version, urgent=durable or any(map(self._is_about_holders, events))))
             self._make_promises(events)
         waits = self.held and audible and not (self.is_full and all(isinstance(x, _ANSWERS) for x in audible))
         if durable or waits:
             self.held.append((self.version if durable else self.held[-1][0], audible))
             audible = []
         return (*silent, *_vote_requests_first(released, audible))
+
+    def _is_about_holders(self, event: e.Event) -> bool:
+        return isinstance(event, ABOUT_HOLDERS) and self._s.state.extras.confirmations(event.subject.master) > 0
 
     def _make_promises(self, events: list[e.Event]) -> None:
         for event in events:

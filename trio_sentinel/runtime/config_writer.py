@@ -14,15 +14,10 @@ from trio_util import AsyncBool
 
 from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.inputs import ConfigSaved, ConfigSaveFailed, Input
+from trio_sentinel.model.saves import join_ms
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.values import HostProblemKind
 
-JOIN_S: Final = 0.2
-"""How long a save that is not urgent is delayed, so that one save serves several requests ..."""
-JOIN_SHARE: Final = 20
-MAX_JOIN_S: Final = 10.0
-"""... or JOIN_SHARE times the duration of the last save, at most MAX_JOIN_S: a start with a thousand masters changes a
-large file a thousand times."""
 FIRST_SAVE_S: Final = 3.0
 """When the file is saved after the start, if nothing has asked for it before: the first save builds every line,
 which takes a tenth of a second with a thousand masters, and a vote should not wait for that."""
@@ -103,7 +98,7 @@ class ConfigWriter:
                 await self._save()
             while True:
                 await self._asked.wait_value(True)
-                with trio.move_on_after(min(max(JOIN_S, JOIN_SHARE * self.took_s), MAX_JOIN_S)):
+                with trio.move_on_after(join_ms(round(1000 * self.took_s)) / 1000):
                     await self._urgent.wait_value(True)
                 self._asked.value = self._urgent.value = False
                 await self._save()

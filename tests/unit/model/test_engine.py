@@ -149,7 +149,6 @@ def test_epoch_and_configuration_of_others_are_saved_before_they_are_told(make: 
     assert not audible(heard)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a new replica can confirm writes for 10 s before it is saved")
 def test_in_durable_mode_a_found_replica_is_saved_at_once() -> None:
     kit = given(replicas=0, extras=ExtraSettings(durable={NAME: 1}))
     assert kit.info(MASTER, master_info(replicas=(R1,))).one(fx.SaveConfig).urgent

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.saves import join_ms
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.sim.fast.crash_points import SAVE_BEGINS, SAVE_DONE, SAVE_HALF
 
@@ -47,8 +48,6 @@ class ConfigFile:
             self.content = self.durable
 
 
-LAZY_SAVE_MS = 50
-"""How long a save waits for further changes when no effect waits for it."""
 LATE_SHARE = 0.3
 """How often a failing disk fails after the rename. The file is the new one then, and the save is reported as failed."""
 
@@ -63,6 +62,7 @@ class Saver:
         self._life = process.life
         self._to_save: tuple[int, Snapshot, bool] | None = None
         self._lazy_until_ms: int | None = None
+        self._took_ms = 0
 
     def save(self, effect: fx.SaveConfig) -> None:
         """Save the current state. There is one save at a time, and all requests during it lead to one more."""
@@ -77,8 +77,8 @@ class Saver:
         version, snapshot, urgent = self._to_save
         if not urgent:
             if self._lazy_until_ms is None:
-                self._lazy_until_ms = world.now_ms + LAZY_SAVE_MS
-                world.after(LAZY_SAVE_MS, self._waited)
+                self._lazy_until_ms = world.now_ms + join_ms(self._took_ms)
+                world.after(join_ms(self._took_ms), self._waited)
             if world.now_ms < self._lazy_until_ms:
                 return
         self._lazy_until_ms = None
@@ -110,7 +110,7 @@ class Saver:
                 process.cluster.coverage["a save that failed after its rename"] += 1
             process.feed(i.ConfigSaveFailed(version, "No space left on device"))
         else:
-            process.disk = snapshot
+            process.disk, self._took_ms = snapshot, took_ms
             if process.dies_at(SAVE_DONE):
                 return
             process.feed(i.ConfigSaved(version, took_ms))
