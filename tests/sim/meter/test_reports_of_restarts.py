@@ -311,3 +311,19 @@ def test_a_promotion_that_the_next_leader_undoes_has_lost_nothing() -> None:
     next(one for one in replicas if one.master is None).priority = 0
     made.advance(60)
     assert "lost" not in {one.verdict for one in reports(made.cluster)}
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_clean_stop_does_not_vouch_for_a_backup_that_replaces_the_file(is_restored: bool) -> None:
+    cluster = running()
+    *_, server = cluster.servers.values()
+    backup = server.copy()
+    cluster.world.run_for(1000)
+    server.shut_down()
+    cluster.world.run_for(1000)
+    if is_restored:
+        server.put_back(backup)
+    server.restart(cluster.new_id())
+    cluster.world.run_for(1000)
+    assert server.up
+    assert (Title.parse(server.title.decode()).clean_start_s is None) == is_restored

@@ -30,6 +30,7 @@ from trio_sentinel.serve.rules import (
 )
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
+from trio_sentinel.sim.fast.node import Copy
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
@@ -60,7 +61,7 @@ class ServedServer(FakeServer):
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
     _is_clean: bool = False
-    """Whether its last exit was a shutdown."""
+    """Whether its file is as a shutdown left it."""
 
     # ------------------------------------------------------------ start
 
@@ -154,6 +155,11 @@ class ServedServer(FakeServer):
             self._is_clean = True
         self._exit(with_host=False)
         self._end_drain()
+
+    def put_back(self, copy: Copy) -> None:
+        """The record of a clean shutdown has a fingerprint of the files, which a backup does not match."""
+        self._is_clean = False
+        FakeServer.put_back(self, copy)
 
     def _exit(self, *, with_host: bool) -> None:
         self._next_turn()
