@@ -271,3 +271,12 @@ def test_another_master_does_not_restart_the_time_without_a_link() -> None:
     cluster.world.run_for(3000 + 2 * FAR_MS)
     replica.follow(Address("10.0.7.7", 6379))
     assert replica.info().master_link_down_ms == 3000
+
+
+def test_stale_info_of_a_demoted_master_has_all_that_it_wrote() -> None:
+    cluster, master, replica = far_apart()
+    master.info_lag_ms = 60_000
+    write_for(cluster, master, 3)
+    written = master.info().written_offset
+    master.follow(replica.address)
+    assert master.info().repl_offset == written

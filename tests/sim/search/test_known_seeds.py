@@ -16,7 +16,6 @@ UNREPAIRED = {
     ("durable", 9201030): "a master that is detached just after it changed its replication ID counts as diverged",
     ("durable", 9200608): "a master changes its replication ID unseen, and restarts from a dump",
     ("durable", 9201326): "a master changes its replication ID unseen, and restarts from a dump",
-    ("mixed", 9201574): "simulated stale INFO shows a demoted master with an offset from before",
     ("mixed", 9200467): "a restarted old master is foreign if a replica that all have forgotten follows it",
     ("mixed", 9201409): "sentinels told to monitor a replica that has replicas take it for a migration",
     ("mixed", 9200536): "a repointed replica's old replication ID makes the new master look restarted",

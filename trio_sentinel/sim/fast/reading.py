@@ -24,6 +24,7 @@ class Shown(NamedTuple):
     """The part of INFO that may be old."""
 
     at_ms: int
+    is_master: bool
     replicas: tuple[Address, ...]
     replid: str
     former: tuple[str, int] | None
@@ -58,6 +59,7 @@ def look(server: FakeServer) -> Shown:
         stream, keys = load.stream, math.ceil(keys * (now_ms - load.began_ms) / load.length_ms)
     return Shown(
         at_ms=now_ms,
+        is_master=server.master is None,
         replicas=(*(other.address for other in linked), *server.guests),
         replid=stream.replid,
         former=stream.former,

@@ -507,10 +507,11 @@ class FakeServer(Node):
     # ------------------------------------------------------------ INFO
 
     def shown(self) -> Shown:
-        """Its replicas and offsets in INFO. They may be old, but its replication ID always fits to its role."""
+        """Its replicas and offsets in INFO. They may be old, but not older than its role or its replication ID."""
         shown = self._shown
         lags = shown is not None and self.world.now_ms - shown.at_ms < self.info_lag_ms
-        if shown is None or not lags or shown.replid != self.replid or shown.loading or self.loading:
+        identity = self.replid, self.master is None
+        if shown is None or not lags or (shown.replid, shown.is_master) != identity or shown.loading or self.loading:
             shown = self._shown = look(self)
         return shown
 
