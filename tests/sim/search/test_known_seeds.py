@@ -13,7 +13,6 @@ UNREPAIRED = {
     ("servers", 9200656): "a replica that restarted as a master frees its backlog, restarts again, and is foreign",
     ("durable", 9200836): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
     ("durable", 9201054): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
-    ("durable", 9201030): "a master that is detached just after it changed its replication ID counts as diverged",
     ("durable", 9200608): "a master changes its replication ID unseen, and restarts from a dump",
     ("durable", 9201326): "a master changes its replication ID unseen, and restarts from a dump",
     ("mixed", 9200467): "a restarted old master is foreign if a replica that all have forgotten follows it",

@@ -438,3 +438,14 @@ def test_a_preferred_replica_that_lags_gets_the_master_by_a_switchover(lags: boo
             script.says = (False, None, 0)
         assert kit.wait(3000).one(e.FailoverStarted).order.to == R2
         assert not kit.wait(120_000).has(e.FailoverStarted), "it is tried once"
+
+
+# ---------------------------------------------------------------- replication IDs that no master has reported
+
+
+@pytest.mark.parametrize(("down_ms", "fork"), [(-1000, Fork(OLD, 1000, 1000)), (0, None)])
+def test_the_new_id_of_a_demoted_master_is_its_own_until_it_has_had_a_link(down_ms: int, fork: Fork | None) -> None:
+    """A master changes its replication ID when it creates or frees its backlog, and reports no parent."""
+    kit, link = deployment(), {"master_link_up": False, "master_link_down_ms": down_ms}
+    kit.info(MASTER, replica_info(R1, run_id="0" * 40, replid=NEW, keys=5, **link))
+    assert kit.engine.observations.masters[NAME].lineage.forks.get(NEW) == fork

@@ -106,7 +106,8 @@ def _unreported_fork(
 ) -> Fork | None:
     """The fork of a replication ID for which the server names no parent.
 
-    - A running master changes its ID when it creates or frees its backlog. Its data stay the same.
+    - A running master changes its ID when it creates or frees its backlog. Its data stay the same. If it is demoted,
+      it keeps that ID until its first link.
     - A server that starts from an append-only file has what it had at its last INFO, and what the file has grown by.
       A shorter file is an older one, or was rewritten: then nothing is known. Durable mode takes only this lower bound.
       Its stream begins with its backlog, and not at 0: Redis 8 restores the offset.
@@ -114,10 +115,10 @@ def _unreported_fork(
     before, (replid, offset) = observed.data, data.point
     if replid in master.ledger.replids or (before is not None and before.point.replid == replid):
         return None
-    if before is not None and before.run_id == data.run_id:
-        stayed_master = before.as_master and data.as_master and before.point.replid != NO_REPLID
-        return Fork(*before.point, before.point.offset) if stayed_master else None
     has_copied = not data.as_master and observed.master_link_down_ms != NEVER_SYNCED_MS
+    if before is not None and before.run_id == data.run_id:
+        is_own_id = before.as_master and not has_copied and before.point.replid != NO_REPLID
+        return Fork(*before.point, before.point.offset) if is_own_id else None
     if data.aof_bytes is None or data.empty or has_copied:
         return None
     base = backlog_from if data.as_master and backlog_from is not None else offset
