@@ -17,7 +17,6 @@ UNREPAIRED = {
     ("durable", 9201326): "a master changes its replication ID unseen, and restarts from a dump",
     ("mixed", 9200467): "a restarted old master is foreign if a replica that all have forgotten follows it",
     ("mixed", 9201409): "sentinels told to monitor a replica that has replicas take it for a migration",
-    ("mixed", 9200536): "a repointed replica's old replication ID makes the new master look restarted",
     ("mixed", 9200955): "peers with new IDs make a master that restarted from its append-only file look foreign",
     ("serve", 9200055): "serve awaits a stale replica, and forces no failover while another is empty",
     ("serve", 9201805): "a replica whose leader died after promoting it frees its backlog unseen, and is foreign",

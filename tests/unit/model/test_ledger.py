@@ -449,3 +449,13 @@ def test_the_new_id_of_a_demoted_master_is_its_own_until_it_has_had_a_link(down_
     kit, link = deployment(), {"master_link_up": False, "master_link_down_ms": down_ms}
     kit.info(MASTER, replica_info(R1, run_id="0" * 40, replid=NEW, keys=5, **link))
     assert kit.engine.observations.masters[NAME].lineage.forks.get(NEW) == fork
+
+
+@pytest.mark.parametrize(("replid", "entered"), [(OLD, ()), (NEW, (NEW,))])
+def test_an_id_of_the_replaced_master_is_not_attributed_to_the_new_one(replid: str, entered: tuple[str, ...]) -> None:
+    """This sentinel has missed the failover, and has never reached the new master. R1 is the replaced one."""
+    kit = given()
+    kit.master_down()
+    kit.info(R1, master_info(replid=OLD, keys=0))
+    kit.info(R2, replica_info(replid=replid, keys=5, **NO_LINK))
+    assert kit.master.ledger.replids == entered

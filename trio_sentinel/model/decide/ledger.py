@@ -16,7 +16,7 @@ from trio_sentinel.model.events import (
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.ledger import Point, Process, ancestry
 from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.data import evidence, positions, ranking, restarts
+from trio_sentinel.model.servers.data import divergence, evidence, positions, ranking, restarts
 from trio_sentinel.model.servers.durable import fence, membership
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -99,6 +99,8 @@ def _reveals_the_master(s: Situation, master: Master, observed: ServerObservatio
         return data.as_master and at_master.master_link_up and s.follows(at_master, observed.address)
     if data.as_master or data.empty or observed.replid in ledger.replids or not s.follows(observed, master.address):
         return False
+    if any(divergence.is_writer(s.server(master, one), data.point.replid) for one in master.replicas):
+        return False  # an ID has one writer, and a repointed replica keeps its ID until it has synchronised
     if not ledger.entries or ledger.entries[-1].epoch < master.config_epoch:  # an entry is known to be missing
         return observed.master_link_down_ms != NEVER_SYNCED_MS
     return positions.kept_its_link(s, master, observed)
