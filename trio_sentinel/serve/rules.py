@@ -239,6 +239,8 @@ def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
     dead by themselves could promote another replica in the same epoch."""
     if standing.failing_over or standing.paused:
         return False
+    if {one.has_keys for one in standing.replicas if not one.loading} >= {True, False}:
+        return False  # unlike an automatic failover, it would fall back on the empty replica
     complete = all(one.has_keys and not one.loading for one in standing.replicas)
     if not complete and not any(is_in_sync(standing, one) and not one.loading for one in ahead):
         return False

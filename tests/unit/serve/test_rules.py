@@ -116,6 +116,14 @@ def test_a_replica_that_is_being_promoted_is_waited_for() -> None:
     assert lead(Replica(address=OTHER, is_master=True)) is Lead.POSSIBLE
 
 
+@pytest.mark.parametrize("priority", [0, 100])
+def test_no_failover_is_forced_while_it_could_promote_an_empty_replica(priority: int) -> None:
+    full, empty = evolve(FOLLOWED, priority=priority), evolve(STARTED, has_keys=False)
+    standing = Standing(address=MASTER, replicas=(full, empty))
+    assert not may_force(standing, [full])
+    assert may_force(evolve(standing, replicas=(full, evolve(empty, loading=True))), [full])
+
+
 def test_no_failover_is_forced_to_a_restarted_replica_while_another_one_is_away() -> None:
     assert may_force(Standing(address=MASTER, replicas=(STARTED,)), [STARTED])
     assert not may_force(Standing(address=MASTER, replicas=(STARTED, AWAY)), [STARTED])
