@@ -663,7 +663,7 @@ def lose_power(made: Deployment, *files: FakeServer) -> None:
     """All hosts lose power. `files` were synced just before, and the others some writes ago."""
     for server in servers(made):
         server.save()
-    made.advance(0.2)
+    made.advance(0.21)  # between two writes, so that none is in flight
     for server in files:
         server.save()
     for place in (*made.servers, *made.sentinels):

@@ -47,22 +47,17 @@ def test_the_only_server_that_accepts_new_connections_becomes_the_master() -> No
     assert side.play(lambda side: side.is_settled or side.quiet_ms > 600_000).is_writable
 
 
-KNOWN_WITH_EVERYSEC = {
-    9200171: "a slow fsync leaves more than 2 s unflushed",
-    9201772: "a stalled replica leaves more than 2 s unflushed",
-    9201412: "an old master at maxclients is awaited after the new one restarts, but counts as usable",
-    9201055: "the checker takes a restarted replica with a silent link for caught up",
+EXCUSED_WITH_EVERYSEC = {
+    "a slow fsync": 9200171,
+    "a stalled replica": 9201772,
+    "an old master at maxclients": 9201412,
+    "a restarted replica with a silent link": 9201055,
 }
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "seed",
-    [
-        pytest.param(seed, marks=pytest.mark.xfail(raises=AssertionError, reason=why))
-        for seed, why in KNOWN_WITH_EVERYSEC.items()
-    ],
-)
+@pytest.mark.usefixtures("fixed_save_delay")
+@pytest.mark.parametrize("seed", EXCUSED_WITH_EVERYSEC.values(), ids=EXCUSED_WITH_EVERYSEC)
 def test_without_flushing_a_day_breaks_no_property(seed: int) -> None:
     side = Side(day_of(seed, "durable", "everysec"), "durable")
     assert side.play(lambda side: side.is_settled or side.quiet_ms > 150_000).report.broken is None

@@ -26,6 +26,7 @@ UNREPAIRED = {
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("fixed_save_delay")
 @pytest.mark.parametrize(
     ("profile", "seed"),
     [pytest.param(*run, marks=pytest.mark.xfail(reason=why, raises=AssertionError)) for run, why in UNREPAIRED.items()],

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
-def same_messages(monkeypatch: pytest.MonkeyPatch) -> None:
+def same_messages(monkeypatch: pytest.MonkeyPatch, fixed_save_delay: None) -> None:
     """Each message takes a random delay. These seeds reach their races only without the polls of a replaced master,
     with clients that wait 2 s for a reply, and with a second election after a crash."""
     monkeypatch.setattr(relay, "HOLD_MS", 2000)

@@ -72,6 +72,7 @@ def test_a_dead_replica_makes_a_master_degraded_although_a_failover_would_work()
 
 def test_a_sentinel_with_a_full_disk_foretells_the_failover_that_the_others_carry_out() -> None:
     cluster = simple_cluster(1, down_after_ms=2000)
+    [*cluster.servers.values()][-1].priority = 1  # otherwise a hello in flight can decide
     cluster.world.run_for(10_000)
     full = cluster.each_up()[0]
     full.disk_fails = True
