@@ -65,6 +65,11 @@ class Replica:
     away_s: float | None = None
     """If the sentinel does not reach it: for how long."""
 
+    @property
+    def is_eligible(self) -> bool:
+        """Whether its role and the operator allow a promotion."""
+        return self.priority > 0 and not (self.is_master or self.drained)
+
 
 def replica_of_info(address: Address, info: Fields) -> Replica:
     """What a server's INFO reports."""
@@ -229,20 +234,17 @@ def is_in_sync(standing: Standing, replica: Replica) -> bool:
 def can_take_over(replica: Replica) -> bool:
     """Whether a replica can take the place of a master that runs, now or in a moment: one that was just started has no
     link yet."""
-    is_eligible = replica.priority > 0 and not (replica.is_master or replica.drained)
-    return is_eligible and (replica.answers or replica.linked)
+    return replica.is_eligible and (replica.answers or replica.linked)
 
 
 def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
-    """Whether a forced failover may be requested for a master that is dead. It does not wait for better replicas, so an
-    in-sync one must be there, or all of them with data. Where one is in flight, Redis Sentinels that find the master
-    dead by themselves could promote another replica in the same epoch."""
+    """Whether a forced failover may be requested for a master that is dead. It waits for no better replica and
+    accepts an empty one, so an eligible in-sync one must be there, or all of them with data. Where one is in flight,
+    Redis Sentinels that find the master dead by themselves could promote another replica in the same epoch."""
     if standing.failing_over or standing.paused:
         return False
-    if {one.has_keys for one in standing.replicas if not one.loading} >= {True, False}:
-        return False  # unlike an automatic failover, it would fall back on the empty replica
     complete = all(one.has_keys and not one.loading for one in standing.replicas)
-    if not complete and not any(is_in_sync(standing, one) and not one.loading for one in ahead):
+    if not complete and not any(is_in_sync(standing, one) and one.is_eligible and not one.loading for one in ahead):
         return False
     return not standing.is_stock or standing.down_after_ms - standing.silent_s * 1000 > FORCED_MS
 

@@ -116,12 +116,10 @@ def test_a_replica_that_is_being_promoted_is_waited_for() -> None:
     assert lead(Replica(address=OTHER, is_master=True)) is Lead.POSSIBLE
 
 
-@pytest.mark.parametrize("priority", [0, 100])
-def test_no_failover_is_forced_while_it_could_promote_an_empty_replica(priority: int) -> None:
-    full, empty = evolve(FOLLOWED, priority=priority), evolve(STARTED, has_keys=False)
-    standing = Standing(address=MASTER, replicas=(full, empty))
-    assert not may_force(standing, [full])
-    assert may_force(evolve(standing, replicas=(full, evolve(empty, loading=True))), [full])
+@pytest.mark.parametrize(("changes", "is_forced"), [({}, True), ({"priority": 0}, False), ({"drained": True}, False)])
+def test_no_failover_is_forced_if_only_an_empty_replica_could_be_promoted(changes: dict, is_forced: bool) -> None:
+    full, empty = evolve(FOLLOWED, **changes), evolve(STARTED, has_keys=False)
+    assert may_force(Standing(address=MASTER, replicas=(full, empty)), [full]) is is_forced
 
 
 def test_no_failover_is_forced_to_a_restarted_replica_while_another_one_is_away() -> None:

@@ -249,7 +249,7 @@ def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why:
         epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
         bytes=None if verdict == "unknown" else tail.size,
         exact=tail.is_exact,
-        commands=None if tail.is_estimated else salvage.commands,
+        commands=None if salvage.commands and tail.is_estimated else salvage.commands,
         pending=pending,
         why="" if tail.is_exact and verdict != "unknown" else why,
         salvaged=salvage.path,
@@ -273,7 +273,7 @@ def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
 
 def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) -> Verdict:
     """A salvage has counted the writes, but cannot tell a client's deletion from expiry. Without one, the counters of
-    INFO give bounds. So they do if the fork is an estimate, because the salvage then begins too early."""
+    INFO give bounds. They also decide if the fork is an estimate, because the salvage may then begin too early."""
     old, mark, salvage = tail.holdings, tail.mark, tail.salvage
     removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
     has_writes = (salvage.commands or 0) > (salvage.deletions if removed_keys else 0)
