@@ -33,3 +33,7 @@ UNREPAIRED = {
 )
 def test_a_run_breaks_no_property(profile: str, seed: int) -> None:
     assert run_options(draw(seed, profile)).broken is None
+
+
+def test_the_flushed_file_of_a_replaced_master_is_no_proof_that_nothing_was_lost() -> None:
+    assert run_options(draw(9300398, "serve")).broken is None

@@ -40,7 +40,9 @@ def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterat
         if one.file_start is not None and one.file_start.has_only_file and divergence.is_writer(one, newest):
             if any(file_starts.awaits_title(s, other) for other in servers):
                 return
-            yield one.file_start.writer, _close_file_start(s, master, one, one.file_start)
+            loss = _close_file_start(s, master, one, one.file_start)
+            if loss.confirmed != "kept" or one.address == master.current_address:  # a file vouches for no successor
+                yield one.file_start.writer, loss
     for one in servers if leads else (observed,):
         for loss in _of_server(s, master, one, newest):
             yield one.address, loss
