@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, Restart, ServerObservation
 from trio_sentinel.model.records.loss import FileStart
 from trio_sentinel.model.servers.data import divergence
 from trio_sentinel.model.servers.data.file_starts import is_complete, started_at_s
@@ -21,7 +21,8 @@ def note_file_start(s: Situation, master: Master, observed: ServerObservation, r
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:
         start.has_rejoined |= start.entry.replid in (reading.replid, reading.replid2)
-        start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
+        was_linked = reading.master_link_down_ms != NEVER_SYNCED_MS  # perhaps only between two INFOs
+        start.has_only_file &= not (was_linked or reading.replid in master.ledger.replids)
         if start.has_only_file and not (master.failover or _may_be_promoted_file(s.server(master))):
             start.writer = master.address  # this sentinel may learn late who the master was
 
