@@ -76,6 +76,12 @@ def test_nothing_of_a_damaged_stream_is_written(tmp_path: Path, capsysbinary: Ca
     assert "a damaged stream" in run(capsysbinary, tmp_path)[1]
 
 
+@pytest.mark.xfail(raises=AssertionError, reason="a fork that is estimated from a file can lie inside a command")
+def test_a_stream_that_begins_inside_a_command_is_read_from_the_next(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(), stream("REPLCONF GETACK *")[4:] + STREAM)
+    assert "SET a 1" in run(capsysbinary, path, "--commands")[1]
+
+
 def test_a_snapshot_comes_with_instructions(tmp_path: Path, capsysbinary: Capture) -> None:
     path = save(directory(tmp_path), replace(record(), kind="snapshot"))
     status, text = run(capsysbinary, path, "--pipe")
