@@ -47,6 +47,24 @@ def test_the_only_server_that_accepts_new_connections_becomes_the_master() -> No
     assert side.play(lambda side: side.is_settled or side.quiet_ms > 600_000).is_writable
 
 
+ENDLESS_WAITS = {
+    9501843: "a firewalled master stays, because markers are read only once it is down",
+    9500892: "one of three hosts is dead, and the leader promotes its own firewalled server",
+    9500321: "a replica that has just resynchronised cannot be compared with a restarted one's file",
+    9500498: "the client times out in a stall, and cannot reconnect to a master at maxclients",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "seed",
+    [pytest.param(one, marks=pytest.mark.xfail(raises=AssertionError, reason=it)) for one, it in ENDLESS_WAITS.items()],
+)
+def test_a_day_ends_with_a_writable_master(seed: int) -> None:
+    side = Side(day_of(seed, "durable"), "durable")
+    assert side.play(lambda side: side.is_settled or side.quiet_ms > 150_000).is_writable
+
+
 EXCUSED_WITH_EVERYSEC = {
     "a slow fsync": 9200171,
     "a stalled replica": 9201772,

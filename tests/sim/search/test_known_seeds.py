@@ -25,13 +25,28 @@ UNREPAIRED = {
 }
 
 
+def failing(runs: dict[tuple[str, int], str]) -> list:
+    return [pytest.param(*run, marks=pytest.mark.xfail(reason=why, raises=AssertionError)) for run, why in runs.items()]
+
+
 @pytest.mark.long
 @pytest.mark.usefixtures("fixed_save_delay")
-@pytest.mark.parametrize(
-    ("profile", "seed"),
-    [pytest.param(*run, marks=pytest.mark.xfail(reason=why, raises=AssertionError)) for run, why in UNREPAIRED.items()],
-)
+@pytest.mark.parametrize(("profile", "seed"), failing(UNREPAIRED))
 def test_a_run_breaks_no_property(profile: str, seed: int) -> None:
+    assert run_options(draw(seed, profile)).broken is None
+
+
+UNREPAIRED_WITH_REAL_SAVE_DELAY = {
+    ("durable", 9500253): "without serve, a master restarts after a switchover and copies its lagging replica",
+    ("durable", 9500352): "a promoted replica restarts from a dump whose replication ID no sentinel has saved",
+    ("servers", 9500230): "a replica restarts as a master twice between two INFOs, and is foreign",
+    ("serve", 9500411): "all servers are empty, and serve awaits one that is down because it cannot know that",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("profile", "seed"), failing(UNREPAIRED_WITH_REAL_SAVE_DELAY))
+def test_a_run_with_the_real_save_delay_breaks_no_property(profile: str, seed: int) -> None:
     assert run_options(draw(seed, profile)).broken is None
 
 
