@@ -10,29 +10,16 @@ from itertools import count
 import pytest
 import redis
 
-from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.lab import Kind, Lab, Monitor
 from tests.lab.harness.processes import open_client
 from tests.lab.harness.servers import DataServer
+from tests.real.programs.imports import deployment, run
 from trio_sentinel.cli import main
+from trio_sentinel.cli.importing import cutover, waiting
 from trio_sentinel.cli.importing import source as old_master
-from trio_sentinel.cli.importing import steps
 from trio_sentinel.cli.importing.target import Target
 
 pytestmark = pytest.mark.real
-
-
-def deployment(lab: Lab, durable: int = 0) -> tuple[DataServer, DataServer, Sentinel]:
-    master = lab.server()
-    (replica,) = lab.replicas_of(master, 100)
-    sentinel = lab.sentinel(Kind.OURS, Monitor(master.port, quorum=1), start=False)
-    sentinel.conf_path.with_name("sentinel.toml").write_text(f"[durable]\n{MASTER} = {durable}\n")
-    lab.start(sentinel)
-    lab.wait_acquainted([sentinel], replicas=1)
-    return master, replica, sentinel
-
-
-def run(old: DataServer, sentinel: Sentinel, *options: str) -> int:
-    return main(["import", MASTER, f"127.0.0.1:{old.port}", f":{sentinel.port}", "--profile", "none", *options])
 
 
 @pytest.mark.parametrize("durable", [0, 1], ids=["available", "durable"])
@@ -112,9 +99,9 @@ def test_each_refusal_leaves_the_old_master_writable(
         await fence(connection)
         master.ask("REPLICAOF", "127.0.0.1", lab.ports.claim())
 
-    fence = steps.fence
-    monkeypatch.setattr(steps, "fence", lag_behind)
-    monkeypatch.setattr(steps, "CATCH_UP_S", 0.2)
+    fence = cutover.fence
+    monkeypatch.setattr(cutover, "fence", lag_behind)
+    monkeypatch.setattr(waiting, "CATCH_UP_S", 0.2)
     old.ask("CONFIG", "SET", "min-replicas-max-lag", "0", "min-replicas-to-write", "5")
     refused("accepts writes again", "--finish")
     master.ask("REPLICAOF", "127.0.0.1", old.port)
@@ -139,8 +126,8 @@ def test_without_a_fence_nothing_is_claimed_of_later_writes(
         old.ask("SET", "late", "1")
         return await wait_writable(target)
 
-    wait_writable = steps._wait_writable
-    monkeypatch.setattr(steps, "_wait_writable", write_late)
+    wait_writable = cutover.wait_writable
+    monkeypatch.setattr(cutover, "wait_writable", write_late)
     assert run(old, sentinel, "--finish", "--writers-stopped") == 1
     said = capsys.readouterr().out
     assert "has accepted a write" in said and "every write" not in said

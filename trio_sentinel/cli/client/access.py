@@ -7,6 +7,7 @@ import codecs
 import os
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn, TypeAlias
@@ -210,14 +211,17 @@ def ask_groups(command: GroupsCommand, given: argparse.Namespace, *, endless: bo
     """Run it once, with all groups that it concerns; the exit status. People end an `endless` one with Ctrl-C."""
     from trio_sentinel.cli.client.groups import group_of
     from trio_sentinel.cli.client.run import refuse, run
+    from trio_sentinel.cli.client.signals import interruptible
     from trio_sentinel.cli.screens.page import safe
     from trio_sentinel.client.connection import NoAnswer
 
     async def narrowed(targets: Sequence[Target]) -> int:
         if master := getattr(given, "name", None) or getattr(given, "master", None):
-            targets = [await group_of(master, targets, certain=hasattr(given, "command"))]  # an operator command
-        return await command(given, targets)
+            targets = [await group_of(master, targets, certain=is_operation)]
+        with interruptible() if is_operation else nullcontext():
+            return await command(given, targets)
 
+    is_operation = hasattr(given, "command")
     selection = Selection()
     try:
         wheres = [parse_where(place) for place in given.where]

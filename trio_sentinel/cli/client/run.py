@@ -6,7 +6,7 @@ import argparse
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -53,8 +53,9 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
     """Run a block in which a sentinel executes a request. If that is interrupted, `hint` says what holds."""
     try:
         yield
-    except KeyboardInterrupt:
-        print_error(hint)
+    except (trio.Cancelled, KeyboardInterrupt):
+        with suppress(OSError):  # the terminal may be gone
+            print_error(hint)
         raise
     except NoAnswer as error:
         if error.reason.code not in (Code.CLOSED.value, Code.NETWORK.value, Code.TIMEOUT.value):

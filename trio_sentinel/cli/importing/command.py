@@ -20,6 +20,7 @@ EPILOG: Final = """\
 Without --finish or --abort, the empty master becomes a replica of SOURCE, and
 the command waits for the first copy. Ctrl-C leaves the copy running. The
 master reads the TLS files too, so they need the same paths on its host.
+Each step can be repeated. After an interruption, --check names the next one.
 
 Exit status: 0 done; 1 done, with a warning; 3 refused or failed.
 """
@@ -37,7 +38,10 @@ def make_parser() -> access.Parser:
     add("--finish", action="store_true", help="stop writes on SOURCE, compare offsets, and make the master writable")
     add("--abort", action="store_true", help="stop copying, and restore the settings of the new servers")
     add("--replace", action="store_true", help="first delete all keys of the new deployment")
+    add("--check", action="store_true", help="only show the state of the import, and compare the servers")
     add = parser.add_argument
+    add("--discard-new-writes", action="store_true", help="with --abort or --replace: also after the cutover")
+    add("--ignore-modules", action="store_true", help="copy although the new servers lack modules of SOURCE")
     add("--writers-stopped", action="store_true", help="with --finish: only check that no client writes to SOURCE")
     add = parser.add_argument_group("the old master").add_argument
     add("--source-user", metavar="NAME", help="the user on SOURCE")
@@ -59,6 +63,8 @@ def import_(words: Sequence[str]) -> int:
     given = parser.read(words)
     if given.writers_stopped and not given.finish:
         parser.error("--writers-stopped needs --finish")
+    if given.discard_new_writes and not (given.abort or given.replace):
+        parser.error("--discard-new-writes needs --abort or --replace")
     if bool(given.source_cert) != bool(given.source_key) or (given.source_cert and not given.source_cacert):
         parser.error("A client certificate needs --source-cert, --source-key and --source-cacert")
     if given.server_user and not given.server_password_file:
@@ -67,9 +73,11 @@ def import_(words: Sequence[str]) -> int:
 
 
 async def _import(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
-    from trio_sentinel.cli.importing import steps
-    from trio_sentinel.cli.importing.source import Source, TlsFiles
+    from trio_sentinel.cli.importing import dispatch
+    from trio_sentinel.cli.importing.output import say
+    from trio_sentinel.cli.importing.source import LIFT, Source, TlsFiles
     from trio_sentinel.cli.importing.target import find_target
+    from trio_sentinel.client.connection import NoAnswer
 
     address = Address.read(given.source, SERVER_PORT)
     if address is None or not (address.host and address.port):
@@ -80,15 +88,23 @@ async def _import(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
     at_servers = login
     if given.server_password_file:
         at_servers = replace(login, user=given.server_user, password=access.read_password(given.server_password_file))
-    target = await find_target(given.name, wheres, login, at_servers)
-    if given.finish:
-        warnings = await steps.finish(target, source, writers_stopped=given.writers_stopped)
-    elif given.abort:
-        warnings = await steps.abort(target, source)
-    else:
-        warnings = await steps.start(target, source, replaces=given.replace)
+    try:
+        target = await find_target(given.name, wheres, login, at_servers)
+    except (NoAnswer, Unusable) as error:
+        if not await source.read_fence():
+            raise
+        raise Unusable(
+            f"{error}\n{address} is fenced by a cutover, and refuses writes. Repeat the command when {given.name} has "
+            f"a master.\nYou can also go back by hand, without any write that {given.name} has accepted. {LIFT}"
+        ) from None
+    if given.check:
+        await dispatch.check(target, source, ignores_modules=given.ignore_modules)
+        return access.GOOD
+    option = next((one for one in ("finish", "abort", "replace") if getattr(given, one)), "copy")
+    request = dispatch.Request(option, given.writers_stopped, given.discard_new_writes, given.ignore_modules)
+    warnings = await dispatch.run(target, source, request)
     for warning in warnings:
-        steps.say(f"Warning: {warning}")
+        say(f"Warning: {warning}")
     return access.WARNING if warnings else access.GOOD
 
 

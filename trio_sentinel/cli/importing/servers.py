@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Any
 
 from trio_sentinel.client.access import Access, Unusable
-from trio_sentinel.client.connection import Connection, open_connection
+from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields, number
 from trio_sentinel.wire.replies import ErrorText
@@ -15,6 +15,11 @@ from trio_sentinel.wire.replies import ErrorText
 
 class Refused(Unusable):
     """A server has answered a command with an error."""
+
+
+def cause(error: NoAnswer | Refused) -> str:
+    """Without the hints of NoAnswer, which are about the options for sentinels."""
+    return error.reason.text if isinstance(error, NoAnswer) else str(error)
 
 
 async def require(connection: Connection, *words: str) -> Any:
@@ -74,6 +79,11 @@ def listed_replicas(info: Fields) -> list[Address]:
 def master_of(info: Fields) -> Address | None:
     """The server that a replica is set to follow; None for a master."""
     return None if info.get("role") == "master" else Address(info.get("master_host", ""), number(info, "master_port"))
+
+
+def follows(replica: Fields, master: Fields) -> bool:
+    """Whether the server with the first INFO receives the stream of the one with the second."""
+    return replica.get("master_link_status") == "up" and replica.get("master_replid") == master.get("master_replid")
 
 
 def _numbered(info: Fields, prefix: str) -> list[str]:

@@ -7,14 +7,17 @@ and the waiting writes are then acknowledged. It also blocks the old sentinels, 
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Final, NamedTuple
 
+import trio
 from attrs import frozen
 from msgspec.structs import replace
 
 from trio_sentinel.cli.importing import servers
 from trio_sentinel.client.access import Access, Unusable
-from trio_sentinel.client.connection import WRONG_LOGIN, Connection, NoAnswer, open_connection
+from trio_sentinel.client.connection import WRONG_LOGIN, Connection, NoAnswer, at_once, open_connection
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Version, read_profile
 from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
@@ -29,6 +32,15 @@ FENCES_SCRIPTS: Final = (6, 2, 7)
 NO_PORT: Final = 1
 """The port that the new master announces to the old one. The old sentinels must not find it there: they would promote
 it, or make it a replica again after the cutover. A server cannot be told to announce port 0."""
+LIFT: Final = (
+    f"On each old server where CONFIG GET min-replicas-to-write shows {FENCE} + N, "
+    "run: CONFIG SET min-replicas-to-write N"
+)
+_DOWN: Final = (Code.TIMEOUT.code, Code.REFUSED.code, Code.NETWORK.code, Code.NO_NAME.code)
+
+
+class Gone(Unusable):
+    """The source is down, or has become a replica."""
 
 
 class TlsFiles(NamedTuple):
@@ -61,38 +73,53 @@ class Source:
 
     async def info(self, *, timeout_s: float = 0) -> Fields:
         """Its INFO, with at least this timeout. Raises Unusable unless it is a master."""
+        info = await self.any_info(timeout_s=timeout_s)
+        self.check_role(info)
+        return info
+
+    async def any_info(self, *, timeout_s: float = 0) -> Fields:
+        """The same in any role."""
         login = replace(self.login, timeout_s=max(timeout_s, self.login.timeout_s))
         try:
-            info = await servers.fetch_info(self.address, login)
+            return await servers.fetch_info(self.address, login)
         except (NoAnswer, servers.Refused) as error:
             text = f"{self.address}: {error.reason.text}" if isinstance(error, NoAnswer) else str(error)
             is_login = isinstance(error, servers.Refused) or error.reason.code in WRONG_LOGIN
             options = "--source-user and --source-password-file" if is_login else "its address, and --source-cacert"
-            raise Unusable(f"Cannot query the old master. {text}\nCheck {options}") from None
+            kind = Gone if isinstance(error, NoAnswer) and error.reason.code in _DOWN else Unusable
+            raise kind(f"Cannot query the old master. {text}\nCheck {options}") from None
+
+    def check_role(self, info: Fields) -> None:
+        """Raises Unusable unless this is the INFO of a standalone master."""
         if (mode := info.get("redis_mode") or info.get("server_mode") or "standalone") != "standalone":
             raise Unusable(
                 f"{self.address} runs in {mode} mode. Name the old master, which must be a standalone server"
             )
         if (master := servers.master_of(info)) is not None:
-            raise Unusable(f"{self.address} is a replica of {master}. Run the command with the old master's address")
-        return info
+            raise Gone(f"{self.address} is a replica of {master}.\nRun the command with the old master's address")
 
-    async def check_copy_to(self, master: Fields) -> None:
-        """Raises Unusable if the server with this INFO is known to be unable to copy it."""
-        info = await self.info()
-        old, new = _version_of(info), _version_of(master)
-        if old and new and old.is_redis_family and new.is_redis_family and not new.can_follow(old):
-            raise Unusable(f"The new master runs {new}, which cannot replicate from {old}. Install at least {old}")
-        if 0 < number(master, "maxmemory") < number(info, "used_memory_dataset"):
-            raise Unusable(f"The data of {self.address} exceeds the new master's maxmemory. Raise that first")
+    async def check_replication(self) -> None:
+        """Raises Unusable if it does not accept our user as a replica."""
         async with open_connection(self.address, self.login) as connection:
             try:
                 await servers.require(connection, "REPLCONF", "listening-port", str(NO_PORT))
             except servers.Refused as error:
                 raise Unusable(f"{error}\nThe user needs +psync and +replconf. Otherwise restore a backup") from None
 
-    def check_fence(self, info: Fields) -> None:
-        """Raises Unusable if a server with this INFO is known to acknowledge writes while it is fenced."""
+    async def read_fence(self) -> bool | None:
+        """Whether it is fenced; None if it does not tell."""
+        with suppress(NoAnswer, servers.Refused):
+            async with open_connection(self.address, self.login) as connection:
+                return await is_fenced(connection)
+        return None
+
+    def check_fence(self, info: Fields, *, is_readable: bool) -> None:
+        """Raises Unusable if it is known that a fence cannot be set, or would not stop all writes."""
+        if not is_readable:
+            raise Unusable(
+                f"{self.address} denies CONFIG, so its writes cannot be stopped. Grant the user +config|get and "
+                "+config|set, or stop all clients that write, and add --writers-stopped"
+            )
         version = _version_of(info)
         if version and version.is_redis_family and (*version.release, version.patch) < FENCES_SCRIPTS:
             raise Unusable(
@@ -104,20 +131,20 @@ class Source:
         """The replicas that its sentinels could promote."""
         return [one for one in servers.listed_replicas(info) if one.port > NO_PORT and one not in ours]
 
-    async def fence_replica(self, address: Address, replid: str) -> None:
-        """Keep a replica from accepting writes after a promotion. Raises Unusable and NoAnswer."""
-        async with open_connection(address, self.login) as connection:
-            if (await servers.read_info(connection)).get("master_replid") != replid:
-                raise Unusable(f"{address} has another replication ID")
-            await fence(connection)
+    async def reopen(self, replicas: Collection[Address]) -> list[str]:
+        """Lift its fence, and those of these replicas. Returns warnings."""
 
-    async def lift_fence(self, address: Address) -> bool:
-        """Restore the setting of the old master or of a replica. Returns whether it was fenced."""
-        async with open_connection(address, self.login) as connection:
-            required = number(await servers.read_settings(connection, [REQUIRED]), REQUIRED)
-            if required >= FENCE:
-                await servers.change_settings(connection, {REQUIRED: str(required - FENCE)})
-        return required >= FENCE
+        async def lift(address: Address) -> str:
+            try:
+                async with open_connection(address, self.login) as connection:
+                    required = number(await servers.read_settings(connection, [REQUIRED]), REQUIRED)
+                    if required >= FENCE:
+                        await servers.change_settings(connection, {REQUIRED: str(required - FENCE)})
+            except (NoAnswer, servers.Refused) as error:  # the fence may have been set with another login
+                return f"{address} may still refuse writes: {servers.cause(error)}\n{LIFT}"
+            return ""
+
+        return [*filter(None, await at_once(lift, (self.address, *replicas)))]
 
 
 async def fence(connection: Connection) -> None:
@@ -125,9 +152,10 @@ async def fence(connection: Connection) -> None:
     found = await servers.read_settings(connection, [REQUIRED, MAX_LAG])
     is_disabled = found.get(MAX_LAG) == "0"
     own = 0 if is_disabled else number(found, REQUIRED) % FENCE
-    await servers.change_settings(connection, {REQUIRED: str(FENCE + own)})
-    if is_disabled:
-        await servers.change_settings(connection, {MAX_LAG: "10"})
+    with trio.CancelScope(shield=True):  # a command that is still in flight could arrive after the fence was lifted
+        await servers.change_settings(connection, {REQUIRED: str(FENCE + own)})
+        if is_disabled:
+            await servers.change_settings(connection, {MAX_LAG: "10"})
 
 
 async def is_fenced(connection: Connection) -> bool:

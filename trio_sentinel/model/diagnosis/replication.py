@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.situation import Situation
@@ -42,7 +43,7 @@ def of_import(s: Situation, master: Master) -> Reason:
     observed = s.server(master)
     is_arriving = observed.syncing or observed.loading
     row = Code.MIGRATING if observed.master_link_up else Code.FIRST_COPY if is_arriving else Code.SOURCE_SILENT
-    return because(row, leader=observed.replicates_from)
+    return because(Code.CUTOVER if imports.is_cutting_over(observed) else row, leader=observed.replicates_from)
 
 
 def replicates(s: Situation, master: Master, replica: Replica) -> bool:

@@ -188,6 +188,9 @@ class Code(enum.Enum):
     SOURCE_SILENT = ("master-is-replica/no-link",
         "The master is set to replicate from {leader}, which is not monitored, and has no link to it. It accepts no "
         "writes", "")
+    CUTOVER = ("master-is-replica/cutover",
+        "A cutover from {leader} is not finished. The master accepts no writes, and {leader} may be fenced and refuse "
+        "them too", "")
     MASTER_REBOOTED = ("master-rebooted",
         "The master restarted {since} ago and does not answer yet", "It may still be loading its data")
     MASTER_LOST_DATA = ("master-lost-data",
@@ -1070,6 +1073,9 @@ class Step(enum.Enum):
     RUN_UNCONFIRMED = ('If that is impossible, see "Running without enough replicas" in docs/durability.md',)
     FINISH_IMPORT = (
         "If this is not a migration, monitor {leader} instead. Otherwise, when you are ready to move the clients",
+        "trio-sentinel import {master} {leader} --finish")
+    FINISH_CUTOVER = (
+        "If the import command was interrupted, go back with --abort, or complete the cutover",
         "trio-sentinel import {master} {leader} --finish")
     RESUME_IMPORT = (
         "If the link does not come up, read the master's log. To abort the migration",

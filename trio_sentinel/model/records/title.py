@@ -11,6 +11,7 @@
 | ``applied`` | ``serve`` | when the server is detached | at the next start |
 | ``unfenced`` | a sentinel | with the first fence | with the fence |
 | ``before-import`` | ``import`` | when the copy begins | when the import ends |
+| ``migration`` | ``import`` | at each step | never |
 
 CONFIG REWRITE saves the title, and only a ``serve`` that knows a note removes it. So a note that vouches for data names
 its process, by time or by run ID. A server has no compare-and-set for settings, so a writer reads the title immediately
@@ -28,10 +29,41 @@ from typing import Any, Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.values import Applied, FileEnd, Flushing, Marker, Position
+from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Marker, Position
 
 TITLE_SETTING: Final = "proc-title-template"
 """Servers before Redis 6.2 do not have it."""
+
+
+class Stage(enum.StrEnum):
+    """The last step that ``import`` has taken."""
+
+    COPYING = "copying"
+    CUTOVER = "cutover"
+    """The old servers may be fenced."""
+    FINISHED = "finished"
+    ABORTED = "aborted"
+
+
+class Migration(NamedTuple):
+    """The record of an import. Every server has a copy, so that it survives a failover."""
+
+    serial: int
+    """Among the copies, the highest counts."""
+    stage: Stage
+    source: str
+    replicas: int = 0
+    """How many the source had when the copy began."""
+    fenced: str = ""
+    """The start of the source's run ID, if the cutover has left it fenced."""
+
+    @staticmethod
+    def after(
+        last: Migration | None, stage: Stage, source: Address, *, replicas: int = 0, fenced: str = ""
+    ) -> Migration:
+        """The record that replaces `last`. A repeated step keeps the serial."""
+        note = Migration(last.serial if last else 0, stage, str(source), replicas, fenced[:_PROCESS_CHARS])
+        return note if note == last else note._replace(serial=note.serial + 1)
 
 
 class Title(Struct, frozen=True):
@@ -53,6 +85,7 @@ class Title(Struct, frozen=True):
     """The operator's own values of the fence's settings."""
     before_import: str | None = None
     """The operator's own values of the settings that ``import`` has changed, as a URL query."""
+    migration: Migration | None = None
 
     @staticmethod
     @lru_cache(maxsize=1024)  # the rules read each server's title whenever they run
@@ -116,6 +149,7 @@ _N: Final = "([0-9]{1,19})"
 _POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?"
 _APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}"
 _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
+_MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
 
 
@@ -160,6 +194,14 @@ def _render_flushing(note: Flushing) -> str:
     return f"{note.is_on:d},complete={note.is_file_complete:d},started={note.started_at_s}"
 
 
+def _parse_migration(serial: str, stage: str, source: str, replicas: str, fenced: str) -> Migration:
+    return Migration(int(serial), Stage(stage), source, int(replicas), fenced)
+
+
+def _render_migration(note: Migration) -> str:
+    return ",".join(map(str, note))
+
+
 NOTES: Final = (
     Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position),
     Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format),
@@ -170,5 +212,6 @@ NOTES: Final = (
     Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
     Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
     Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),
+    Note("migration", "migration", Lifetime.UNTIL_REMOVED, _MIGRATION, _parse_migration, _render_migration),
 )
 """Notes that are added together appear in this order."""

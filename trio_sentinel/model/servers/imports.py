@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.records.title import Stage, Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import LINK_STATE, Address, Role
@@ -22,6 +22,12 @@ def copies_outside_server(s: Situation, master: Master) -> bool:
         return False
     has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
     return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
+
+
+def is_cutting_over(observed: ServerObservation) -> bool:
+    """Whether ``import`` has begun to fence the server that this one copies."""
+    note = Title.of(observed.durability.settings).migration
+    return note is not None and note.stage is Stage.CUTOVER
 
 
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from trio_sentinel.model.effects import Effect, ReadSettings
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.observe.probes.users import DENIED_PERIOD_MS, PERIOD_MS
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, imports
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import LINK_STATE, SAVE_RULES
@@ -23,3 +23,5 @@ def ask(s: Situation, master: Master, observed: ServerObservation, effects: list
     is_redirected = observed.is_configured_master and observed.master_link_down_ms == NEVER_SYNCED_MS
     if is_redirected and observed.master_port and master.ledger.is_empty:  # see ``servers/imports.py``
         effects.append(ReadSettings(observed.link, (LINK_STATE,)))
+    elif observed.is_configured_master and imports.copies_outside_server(s, master):  # its title tells of a cutover
+        effects.append(ReadSettings(observed.link, ()))

@@ -1,0 +1,128 @@
+"""Finds out where an import stands, and runs what the table in ``states.py`` has for the option."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import NamedTuple
+
+import trio
+
+from trio_sentinel.cli.importing import comparison, copying, cutover, going_back, servers
+from trio_sentinel.cli.importing.lock import locked_master
+from trio_sentinel.cli.importing.output import alert, say
+from trio_sentinel.cli.importing.source import Gone, Source
+from trio_sentinel.cli.importing.states import TABLE, Action, Facts, State, describe, state_of
+from trio_sentinel.cli.importing.target import Target
+from trio_sentinel.client.access import Unusable
+from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
+from trio_sentinel.wire.fields import Fields
+
+
+class Request(NamedTuple):
+    """What the operator has asked for."""
+
+    option: str
+    """A column of the table."""
+    writers_stopped: bool
+    discards_writes: bool
+    ignores_modules: bool
+
+
+async def run(target: Target, source: Source, request: Request) -> list[str]:
+    """Returns warnings. Raises Unusable or NoAnswer if the command is refused or fails."""
+    try:
+        async with locked_master(target) as master:
+            facts = await _read(master, target, source)
+            action = _choose(facts, request)
+            warnings = await _act(action, master, target, source, facts, request)
+        if action in (Action.COPY, Action.REPLACE, Action.START_OVER):
+            await copying.wait(target, source)  # without the lock, so that --abort works in another terminal
+            facts = await _fetch(target, source)
+            say(describe(facts))
+            if state_of(facts) is State.CUTOVER_INTERRUPTED:
+                warnings.append("The old servers may refuse writes until you use --finish or --abort")
+    except (trio.Cancelled, KeyboardInterrupt):
+        alert("Interrupted.")
+        with trio.CancelScope(shield=True), suppress(NoAnswer, Unusable):
+            alert(describe(await _fetch(target, source)))
+        raise
+    return warnings
+
+
+async def check(target: Target, source: Source, *, ignores_modules: bool) -> None:
+    """Print the state and the comparison, and change nothing. Raises what a copy would raise for them."""
+    facts = await _fetch(target, source)
+    state = state_of(facts)
+    if facts.problem and state is not State.FINISHED:
+        raise _refusal(facts)
+    if state is not State.FINISHED:
+        await comparison.report(
+            target, source, ignores_modules=ignores_modules or servers.follows(facts.new, facts.old)
+        )
+    say(describe(facts))
+
+
+def _choose(facts: Facts, request: Request) -> Action:
+    action: Action = getattr(TABLE[state_of(facts)], request.option)
+    lacks_source = facts.problem and action not in (Action.CONFIRM, Action.ABORT)
+    if action is Action.REFUSE or lacks_source or (action.discards_writes and not request.discards_writes):
+        raise _refusal(facts)
+    return action
+
+
+def _refusal(facts: Facts) -> Unusable:
+    """No advice leads to erasing a copy while its original is out of reach."""
+    state = state_of(facts)
+    if not facts.problem:
+        return Unusable(describe(facts))
+    if state is State.SOURCE_LOST:
+        return Unusable(f"{facts.problem.splitlines()[0]}\n{describe(facts)}")
+    return Unusable(f"State: {state}\n{facts.problem}")
+
+
+async def _act(
+    action: Action, master: Connection, target: Target, source: Source, facts: Facts, request: Request
+) -> list[str]:
+    match action:
+        case Action.COPY | Action.REPLACE | Action.START_OVER:
+            return await copying.start(master, target, source, facts, action, ignores_modules=request.ignores_modules)
+        case Action.CUT_OVER:
+            return await cutover.finish(master, target, source, facts, writers_stopped=request.writers_stopped)
+        case Action.ABORT | Action.GO_BACK:
+            return await going_back.abort(master, target, source, facts, goes_back=action is Action.GO_BACK)
+        case _:
+            assert action in (Action.CONFIRM, Action.WARN) and facts.note is not None
+            await target.record(facts.note)  # the cutover may have been killed before it reached the replicas
+            with suppress(Unusable):
+                await target.repair(await target.shared_settings())
+            say(describe(facts))
+            return ["Both masters accept writes"] if action is Action.WARN else []
+
+
+async def _fetch(target: Target, source: Source) -> Facts:
+    async with open_connection(target.master, target.login) as master:
+        return await _read(master, target, source)
+
+
+async def _read(master: Connection, target: Target, source: Source) -> Facts:
+    old: Fields = {}
+    problem = None
+    try:
+        old = await source.any_info()
+        source.check_role(old)
+    except Unusable as error:
+        problem = error
+    is_fenced = await source.read_fence() if old else None
+    note, new = await target.read_note(), await servers.read_info(master)
+    return Facts(
+        name=target.name,
+        new=new,
+        keys=await target.count_keys(master),
+        copied=servers.master_of(new) if target.is_copying(new) else None,
+        note=note,
+        source=source.address,
+        old=old,
+        is_fenced=is_fenced,
+        problem=str(problem or ""),
+        is_source_gone=isinstance(problem, Gone),
+    )
