@@ -4,6 +4,7 @@ import re
 import tomllib
 
 import pytest
+import trio
 
 from tests.lab.harness.lab import MASTER, Kind, Monitor
 from tests.lab.harness.processes import open_client
@@ -48,15 +49,47 @@ def test_no_option_erases_the_writes_since_the_cutover(lab, move, finish):
     move.old.kill()
     move(finish, 0, "The import is finished")
     lab.start(move.old)
+    move.old.ask("FLUSHALL")
+    move("--replace --discard-new-writes", 3, "may be the only copy")
+    move.old.ask("SET", "stray", "1")
     move("--replace", 3, "The import is finished")
     move("--replace", 3, "State: other source", source=lab.server())
     assert move.replica.ask("EXISTS", "before", "after") == 2
+    move.replica.ask("FLUSHALL")  # as a queue that has drained
+    move("--check", 0, "The import is finished")
 
 
-def test_going_back_deletes_nothing(move):
+def test_a_stalled_cutover_does_not_undo_the_one_that_replaced_it(move, monkeypatch):
+    async def stall(*_, **__):
+        monkeypatch.undo()
+        await trio.to_thread.run_sync(take_over)
+        raise KeyboardInterrupt
+
+    def take_over():
+        move.new.ask(*move("--finish", 3, "CLIENT KILL ID").split()[-4:])
+        move("--finish", 0)
+
+    move("", 0)
+    monkeypatch.setattr(cutover, "_check_stopped", stall)
+    move("--finish", 130, "State: finished")
+    assert writable(move.old, move.new) == [move.new]
+
+
+def test_abort_leaves_a_wrongly_named_server_alone(lab, move):
+    move("", 0)
+    other = lab.server()
+    other.ask("CONFIG", "SET", "min-replicas-to-write", FENCE)
+    assert "must use" not in move("--abort", 1, f"was from 127.0.0.1:{move.old.port}", source=other)
+    assert not writable(other)
+
+
+def test_a_rollback_deletes_nothing(move):
     move("", 0)
     move("--finish", 0)
     move.new.ask("SET", "after", "1")
+    move.old.deny("config")
+    move("--replace --discard-new-writes", 3, "could not be lifted")
+    move.old.ask("ACL", "SETUSER", "default", "+@all")
     move("--abort --discard-new-writes", 0, "accepts writes again")
     move("--abort", 0, "is not copying")
     assert writable(move.old) and move.new.ask("EXISTS", "after")
@@ -161,7 +194,7 @@ def test_a_full_cache_moves_with_the_printed_settings(move):
     assert "~report:*" in inventory["users"]["reports"] and "#" not in inventory["users"]["reports"]
     assert len(inventory["server_config"]) == 4
     move.new.configure({"maxmemory": "4mb"})
-    move("", 3, "leaves no room")
+    move("", 3, "too low")
     for server in (move.new, move.replica):
         server.configure(dict(line.split(" ", 1) for line in inventory["server_config"]))
     assert "server_config" not in move("", 0)

@@ -20,7 +20,7 @@ SOURCES = [
     {"old": {}, "is_fenced": None, "problem": "down", "is_source_gone": True},
     {"old": {}, "is_fenced": None, "problem": "wrong password"},
     *(
-        {"old": {"run_id": "same", "master_replid": replid}, "is_fenced": is_fenced}
+        {"old": {"run_id": "same", "role": "master", "db0": "keys=5", "master_replid": replid}, "is_fenced": is_fenced}
         for replid, is_fenced in product("ab", (True, False, None))
     ),
 ]
@@ -37,8 +37,7 @@ def test_every_state_occurs_and_names_an_option():
 
 def test_writes_since_a_cutover_are_only_erased_on_request():
     for facts in FACTS:
-        was_undone = facts.note and facts.note.fenced == "same" and facts.is_fenced is False
-        is_cut_over = facts.is_fenced or (facts.stage is Stage.FINISHED and not was_undone)
+        is_cut_over = facts.is_fenced or facts.stage in (Stage.CUTOVER, Stage.FINISHED)
         if facts.keys and facts.copied is None and is_cut_over:
             assert {Action.COPY, Action.REPLACE, Action.ABORT}.isdisjoint(TABLE[state_of(facts)]), facts
 
@@ -69,7 +68,7 @@ def server(info=None, settings=None, **profile):
         (server({"db15": "keys=1"}, {"databases": "32"}), server({}, {"databases": "16"}), ("databases 32",), False),
         (server(modules={"json": 1}), server(modules={}), ("loadmodule /json.so",), True),
         (server(version=Version(REDIS, (8, 0), 0)), server(version=Version(REDIS, (7, 0), 0)), (), True),
-        (server(maxmemory=0, used_memory=2000), server(maxmemory=1000), ("maxmemory 0",), True),
+        (server({"used_memory_dataset": "2000"}, maxmemory=0), server(maxmemory=1000), ("maxmemory 0",), True),
         (server(maxmemory=2**30), server(maxmemory=0), ("maxmemory 1024mb",), False),
         (server(maxclients=900, clients=500), server(maxclients=100), ("maxclients 900",), False),
         (server(appendonly=True), server(appendonly=False), ("appendonly yes",), False),

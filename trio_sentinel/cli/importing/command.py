@@ -40,7 +40,7 @@ def make_parser() -> access.Parser:
     add("--replace", action="store_true", help="first delete all keys of the new deployment")
     add("--check", action="store_true", help="only show the state of the import, and compare the servers")
     add = parser.add_argument
-    add("--discard-new-writes", action="store_true", help="with --abort or --replace: also after the cutover")
+    add("--discard-new-writes", action="store_true", help="with --abort or --replace: lose all writes since --finish")
     add("--ignore-modules", action="store_true", help="copy although the new servers lack modules of SOURCE")
     add("--writers-stopped", action="store_true", help="with --finish: only check that no client writes to SOURCE")
     add = parser.add_argument_group("the old master").add_argument
@@ -94,8 +94,8 @@ async def _import(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
         if not await source.read_fence():
             raise
         raise Unusable(
-            f"{error}\n{address} is fenced by a cutover, and refuses writes. Repeat the command when {given.name} has "
-            f"a master.\nYou can also go back by hand, without any write that {given.name} has accepted. {LIFT}"
+            f"{error}\n{address} is fenced by a cutover. Repeat the command when {given.name} can be reached.\n"
+            f"Only if {given.name} is lost: shut it down, and roll back without the writes that it has accepted. {LIFT}"
         ) from None
     if given.check:
         await dispatch.check(target, source, ignores_modules=given.ignore_modules)

@@ -16,7 +16,7 @@ from trio_sentinel.cli.importing import servers
 from trio_sentinel.cli.importing.output import say
 from trio_sentinel.cli.importing.source import Source
 from trio_sentinel.cli.importing.target import Target
-from trio_sentinel.client.access import Access, Unusable
+from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Profile, Users, read_profile
@@ -24,6 +24,7 @@ from trio_sentinel.model.servers.comparison import rules
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision.permissions import LOGIN_RULES, RESERVED
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields, number
+from trio_sentinel.wire.replies import as_map
 from trio_sentinel.wire.server_users import read_users
 
 BUFFERS: Final = "client-output-buffer-limit"
@@ -65,8 +66,8 @@ class Finding(NamedTuple):
     """Whether the data cannot be copied whole."""
 
 
-async def report(target: Target, source: Source, *, ignores_modules: bool) -> None:
-    """Print the differences. Raises Unusable if a new server cannot hold the data."""
+async def report(target: Target, source: Source, *, ignores_modules: bool) -> list[str]:
+    """Print the differences. Returns those that keep a new server from holding the data."""
 
     async def ask(address: Address) -> Server | None:
         with suppress(NoAnswer):
@@ -82,15 +83,15 @@ async def report(target: Target, source: Source, *, ignores_modules: bool) -> No
         say(f"To match the old master, add this to [masters.{target.name}] in the inventory, and run init and install:")
         say("\n".join(f"    {line}" for line in lines))
     if denied := [name for name, told in (("CONFIG GET", old.settings), ("ACL LIST", old.acl)) if not told]:
-        say(f"The comparison is incomplete, because {source.address} denies {' and '.join(denied)}.")
-    if blockers := [one.text for one in findings if one.blocks]:
-        raise Unusable("\n".join([f"{target.name} cannot take over the data of {source.address}.", *blockers]))
+        say(f"The comparison is incomplete, because {source.address} does not accept {' or '.join(denied)}.")
+    return [one.text for one in findings if one.blocks]
 
 
 def compare(old: Server, new: Server, *, ignores_modules: bool = False) -> Iterator[Finding]:
     """The differences of one new server."""
     profile = replace(new.profile, used_memory=0, rejected=0)  # its present data is replaced
-    for difference in rules.compare(old.profile, profile, users=(old.users, new.users)):
+    copied = replace(old.profile, used_memory=number(old.info, "used_memory_dataset"))  # buffers stay behind
+    for difference in rules.compare(copied, profile, users=(old.users, new.users)):
         if finding := _reword(difference, old, new, ignores_modules=ignores_modules):
             yield finding
     names = [*NOTICED]
@@ -129,7 +130,7 @@ def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_m
         hint = "" if ignores_modules else ". If no key and no client uses them, add --ignore-modules"
         return Finding(f"Modules are missing: {fields['modules']}{hint}", tuple(missing), blocks=not ignores_modules)
     if reason.code == Code.WOULD_EVICT.code:
-        text = f"maxmemory is {fields['limit']}, which leaves no room beside the {fields['used']} of the old master"
+        text = f"maxmemory is {fields['limit']}, which is too low for the {fields['used']} of the old master"
         return Finding(text, (lines["maxmemory"],), blocks=True)
     if reason.code == Code.LOW_MAXCLIENTS.code:
         text = f"maxclients is {fields['its']}, and the old master has {fields['clients']} clients"
@@ -142,7 +143,7 @@ def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_m
 
 
 def _setting(name: str, its: str, wanted: str, line: str) -> Finding:
-    return Finding(f"{name} is {its}, and {wanted} on the old master", (line,))
+    return Finding(f"{name}: {wanted} (old), {its} (new)", (line,))
 
 
 def inventory_lines(findings: Sequence[Finding], old: Server, new: Server) -> list[str]:
@@ -164,14 +165,9 @@ async def _read(address: Address, login: Access) -> Server:
     settings = {name: value for reply in replies for name, value in fields_of(reply).items()}
     limits = settings.pop(BUFFERS, "").split()  # a class and three numbers, for each class
     settings |= {f"{BUFFERS} {limits[at]}": " ".join(limits[at + 1 : at + 4]) for at in range(0, len(limits), 4)}
-    return Server(
-        info=info_fields(info),
-        profile=read_profile(str(info).encode(errors="replace")),
-        settings=settings,
-        acl=acl if isinstance(acl, list) else (),
-        module_lines={
-            one["name"]: " ".join(["loadmodule", one["path"], *one.get("args", ())])
-            for one in (modules if isinstance(modules, list) else ())
-            if isinstance(one, dict) and one.get("path")
-        },
-    )
+    profile = read_profile(str(info).encode(errors="replace"))
+    loaded = [*map(as_map, modules)] if isinstance(modules, list) else []
+    if loaded and profile.modules is None:  # the INFO of Redis 5 has no modules
+        profile = replace(profile, modules={one["name"]: one["ver"] for one in loaded})
+    lines = {one["name"]: " ".join(["loadmodule", one["path"], *one["args"]]) for one in loaded if one.get("path")}
+    return Server(info_fields(info), profile, settings, acl if isinstance(acl, list) else (), lines)

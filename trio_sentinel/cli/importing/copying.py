@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.importing import comparison, going_back, link_settings, servers
+from trio_sentinel.cli.importing import comparison, link_settings, rollback, servers
 from trio_sentinel.cli.importing.output import say
 from trio_sentinel.cli.importing.source import Source
 from trio_sentinel.cli.importing.states import Action, Facts
@@ -18,21 +18,29 @@ from trio_sentinel.terminal import counted
 from trio_sentinel.wire.fields import Fields
 
 
+async def verify(target: Target, source: Source, facts: Facts, *, ignores_modules: bool) -> None:
+    """Print how the servers differ. Raises Unusable if the copy is known to fail."""
+    if facts.old.get("run_id") in (one.get("run_id") for one in (await target.infos()).values()):
+        raise Unusable(f"{source.address} is a server of {target.name}. Name the old master")
+    is_loaded = servers.follows(facts.new, facts.old)
+    blockers = await comparison.report(target, source, ignores_modules=ignores_modules or is_loaded)
+    if blockers and not is_loaded:
+        raise Unusable("\n".join([f"{target.name} cannot take over the data of {source.address}.", *blockers]))
+    await source.check_replication()
+
+
 async def start(
     master: Connection, target: Target, source: Source, facts: Facts, action: Action, *, ignores_modules: bool
 ) -> list[str]:
     """Make the master a replica of the source. Returns warnings."""
     shared, was_copying = await target.shared_settings(), facts.copied is not None
-    if facts.old.get("run_id") in (one.get("run_id") for one in (await target.infos()).values()):
-        raise Unusable(f"{source.address} is a server of {target.name}. Name the old master")
-    await comparison.report(target, source, ignores_modules=ignores_modules or servers.follows(facts.new, facts.old))
-    await source.check_replication()
+    await verify(target, source, facts, ignores_modules=ignores_modules)
     warnings, note = await target.repair(shared), facts.note
-    flushes = not was_copying and action is not Action.COPY  # a replica loses its keys with the next snapshot
+    flushes = not was_copying and action.erases  # a replica loses its keys with the next snapshot
     if flushes:
         await _rehearse(master, target, source, await _link_settings(master, source, shared, was_copying=False))
     if action is Action.START_OVER or facts.stage is Stage.CUTOVER:  # clients must not wait for a whole new copy
-        warnings += await going_back.reopen(target, source, facts)
+        warnings += await rollback.reopen(target, source, facts)
     if facts.stage is Stage.FINISHED:  # that note must not outlive the data
         await target.record(note := Migration.after(note, Stage.ABORTED, source.address))
     if flushes:
@@ -43,6 +51,8 @@ async def start(
     if slow := await wait_sentinels(target, lambda one: one.empty or is_importing(one), "see the empty master"):
         raise Unusable(_would_fail_over(slow))
     replicas = source.replicas(await source.info(), target.addresses)
+    if note and facts.copied == source.address and len(replicas) < note.replicas:
+        warnings.append(f"{source.address} has lost replicas. Cut over only if the old sentinels still advertise it")
     await target.record(Migration.after(note, Stage.COPYING, source.address, replicas=len(replicas)))
     if not was_copying:
         await _require_empty(master, target, source)  # that wait may have been long

@@ -42,7 +42,7 @@ async def finish(
         try:
             if not writers_stopped:
                 source.check_fence(facts.old, is_readable=facts.is_fenced is not None)
-            _check_data(await wait_copied(target, source), facts.old)
+            _check_data(await wait_copied(target, source, lock=master), facts.old)
             await comparison.report(target, source, ignores_modules=True)  # the data has loaded without them
             shared = await target.shared_settings()
             replicas, warnings = await old_deployment.verify(source, target.addresses, expected)
@@ -51,12 +51,13 @@ async def finish(
                 warnings = []  # they are about fences
             else:
                 is_begun, fenced = True, [*{*fenced, *replicas}]
-                await target.record(note := Migration.after(note, Stage.CUTOVER, source.address, replicas=expected))
+                # A new serial even for a repeated cutover, so that a stalled command sees that it was superseded.
+                note = Migration(note.serial + 1 if note else 1, Stage.CUTOVER, str(source.address), expected)
+                await target.record(note)
                 warnings += await _fence_replicas(source, replicas)
             last = await _drain(master, source, replicas, writers_stopped=writers_stopped)
         except BaseException as error:
-            copying = Migration.after(note, Stage.COPYING, source.address, replicas=expected)
-            outcome = await _undo(target, source, fenced, copying) if is_begun else []
+            outcome = await _undo(target, source, fenced, note) if is_begun else []
             if isinstance(error, NoAnswer | Unusable):
                 raise Unusable("\n".join([str(error), *outcome])) from None
             for line in outcome:
@@ -145,15 +146,20 @@ async def _check_stopped(old: Connection, last: Fields, *, is_fence_set: bool) -
         raise Unusable(f"{old.where} has accepted writes again. If its sentinels use durable mode, pause them first")
 
 
-async def _undo(target: Target, source: Source, replicas: Sequence[Address], copying: Migration) -> list[str]:
+async def _undo(target: Target, source: Source, replicas: Sequence[Address], note: Migration | None) -> list[str]:
     """Lift the fences, also after a signal: each connection has its own deadline. Returns what to tell."""
     with trio.CancelScope(shield=True):
+        latest = await target.read_note()
+        if latest and latest.stage in (Stage.CUTOVER, Stage.FINISHED) and latest.serial > (note.serial if note else 0):
+            return ["Another import command has taken over the cutover, so the fences stay"]
         was_fenced = await source.read_fence()
-        if problems := await source.reopen(replicas):
+        problems = await source.reopen(replicas)
+        if await source.read_fence() is not False:
             return problems
+        copying = Migration.after(note, Stage.COPYING, source.address, replicas=note.replicas if note else 0)
         with suppress(NoAnswer, servers.Refused):  # the new master's failure may be why we are here
             await target.record(copying)
-    return [f"{source.address} accepts writes again"] if was_fenced else []
+    return [f"{source.address} accepts writes again", *problems] if was_fenced else problems
 
 
 async def _promote(master: Connection, target: Target, shared: Fields, finished: Migration, last: Fields) -> list[str]:
@@ -162,7 +168,7 @@ async def _promote(master: Connection, target: Target, shared: Fields, finished:
         promoted = await servers.fetch_info(target.master, target.login)
     except (NoAnswer, servers.Refused) as error:
         raise Unusable(
-            f"{error}\nThe new master may have been promoted, so writes on {finished.source} stay stopped. "
+            f"{error}\nThe new master may have been promoted, so do not let clients write to {finished.source}. "
             "To find out and continue, repeat the command with --finish"
         ) from None
     offset, fork = number(last, "master_repl_offset"), number(promoted, "second_repl_offset") - 1

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import trio
 
-from trio_sentinel.cli.importing import comparison, copying, cutover, going_back, servers
+from trio_sentinel.cli.importing import copying, cutover, rollback, servers
 from trio_sentinel.cli.importing.lock import locked_master
 from trio_sentinel.cli.importing.output import alert, say
 from trio_sentinel.cli.importing.source import Gone, Source
@@ -35,12 +35,12 @@ async def run(target: Target, source: Source, request: Request) -> list[str]:
             facts = await _read(master, target, source)
             action = _choose(facts, request)
             warnings = await _act(action, master, target, source, facts, request)
-        if action in (Action.COPY, Action.REPLACE, Action.START_OVER):
+        if action is Action.COPY or action.erases:
             await copying.wait(target, source)  # without the lock, so that --abort works in another terminal
             facts = await _fetch(target, source)
             say(describe(facts))
             if state_of(facts) is State.CUTOVER_INTERRUPTED:
-                warnings.append("The old servers may refuse writes until you use --finish or --abort")
+                warnings.append("If that fence is from a cutover to another deployment, --abort would lift it as well")
     except (trio.Cancelled, KeyboardInterrupt):
         alert("Interrupted.")
         with trio.CancelScope(shield=True), suppress(NoAnswer, Unusable):
@@ -53,19 +53,22 @@ async def check(target: Target, source: Source, *, ignores_modules: bool) -> Non
     """Print the state and the comparison, and change nothing. Raises what a copy would raise for them."""
     facts = await _fetch(target, source)
     state = state_of(facts)
-    if facts.problem and state is not State.FINISHED:
-        raise _refusal(facts)
-    if state is not State.FINISHED:
-        await comparison.report(
-            target, source, ignores_modules=ignores_modules or servers.follows(facts.new, facts.old)
-        )
-    say(describe(facts))
+    if state not in (State.FINISHED, State.FENCE_LOST):
+        if facts.problem:
+            raise _refusal(facts)
+        await copying.verify(target, source, facts, ignores_modules=ignores_modules)
+        try:
+            source.check_fence(facts.old, is_readable=facts.is_fenced is not None)
+        except Unusable as error:
+            say(f"For the cutover: {error}")
+    say(describe(facts).replace("without --finish", "without --check"))
 
 
 def _choose(facts: Facts, request: Request) -> Action:
     action: Action = getattr(TABLE[state_of(facts)], request.option)
     lacks_source = facts.problem and action not in (Action.CONFIRM, Action.ABORT)
-    if action is Action.REFUSE or lacks_source or (action.discards_writes and not request.discards_writes):
+    lacks_consent = action.discards_writes and not request.discards_writes
+    if action is Action.REFUSE or lacks_source or lacks_consent or (action.erases and facts.may_be_only_copy):
         raise _refusal(facts)
     return action
 
@@ -75,7 +78,7 @@ def _refusal(facts: Facts) -> Unusable:
     state = state_of(facts)
     if not facts.problem:
         return Unusable(describe(facts))
-    if state is State.SOURCE_LOST:
+    if state in (State.SOURCE_LOST, State.FINISHED):
         return Unusable(f"{facts.problem.splitlines()[0]}\n{describe(facts)}")
     return Unusable(f"State: {state}\n{facts.problem}")
 
@@ -88,8 +91,8 @@ async def _act(
             return await copying.start(master, target, source, facts, action, ignores_modules=request.ignores_modules)
         case Action.CUT_OVER:
             return await cutover.finish(master, target, source, facts, writers_stopped=request.writers_stopped)
-        case Action.ABORT | Action.GO_BACK:
-            return await going_back.abort(master, target, source, facts, goes_back=action is Action.GO_BACK)
+        case Action.ABORT | Action.ROLLBACK:
+            return await rollback.abort(master, target, source, facts, rolls_back=action is Action.ROLLBACK)
         case _:
             assert action in (Action.CONFIRM, Action.WARN) and facts.note is not None
             await target.record(facts.note)  # the cutover may have been killed before it reached the replicas

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import trio
 
 from trio_sentinel.cli.importing import servers
+from trio_sentinel.cli.importing.output import say
 from trio_sentinel.cli.importing.source import Source
 from trio_sentinel.client.access import Unusable
 from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
@@ -99,7 +100,7 @@ def _follow(successor: Address) -> str:
 async def _listen(source: Source) -> list[Hello]:
     """The hello with the highest configuration epoch for each master name; none if the user may not subscribe."""
     heard = []
-    with suppress(servers.Refused):
+    try:
         async with open_connection(source.address, source.login, resp3=False, endless=True) as connection:
             await servers.require(connection, "SUBSCRIBE", HELLO_CHANNEL)
             with trio.move_on_after(LISTEN_S):
@@ -107,6 +108,8 @@ async def _listen(source: Source) -> list[Hello]:
                     *_, payload = await connection.hear()
                     fields = str(payload).encode(errors="replace").split(b",")[:HELLO_FIELDS]
                     heard.append(readings.hello(b",".join(fields)))
+    except servers.Refused:
+        say(f"{source.address} denies SUBSCRIBE, so only its replicas can reveal a failover of the old deployment.")
     return [*{one.master: one for one in sorted(filter(None, heard), key=lambda one: one.config_epoch)}.values()]
 
 

@@ -44,6 +44,25 @@ class Facts:
     def stage(self) -> Stage | None:
         return None if self.note is None else self.note.stage
 
+    @property
+    def is_own_source(self) -> bool:
+        """Whether the command names the server that is or was imported, or another one of its deployment."""
+        if self.copied == self.source or (self.note and self.note.source == str(self.source)):
+            return True
+        if self.note and self.note.fenced and self.old.get("run_id", "").startswith(self.note.fenced):
+            return True
+        return bool(_replication_ids(self.new) & _replication_ids(self.old))
+
+    @property
+    def may_be_only_copy(self) -> bool:
+        """Whether the source has no keys, as after a restart without persistence, while imported ones exist."""
+        is_emptied = bool(self.old) and not servers.keys_by_database(self.old)
+        return is_emptied and self.keys > 0 and self.stage not in (None, Stage.ABORTED)
+
+
+def _replication_ids(info: Fields) -> set[str]:
+    return {one for name in ("master_replid", "master_replid2") if (one := info.get(name, "")).strip("0")}
+
 
 class State(enum.StrEnum):
     """Where an import stands."""
@@ -59,7 +78,6 @@ class State(enum.StrEnum):
     CUTOVER_UNVERIFIED = "cutover unverified"
     FINISHED = "finished"
     FENCE_LOST = "fence lost"
-    FENCE_LIFTED = "fence lifted"
     OTHER_SOURCE = "other source"
 
 
@@ -73,13 +91,17 @@ class Action(enum.StrEnum):
     REPLACE = "erases, copies"
     CUT_OVER = "cuts over"
     ABORT = "aborts"
-    GO_BACK = "goes back"
-    START_OVER = "goes back, erases, copies"
+    ROLLBACK = "rolls back"
+    START_OVER = "rolls back, erases, copies"
+
+    @property
+    def erases(self) -> bool:
+        return self in (Action.REPLACE, Action.START_OVER)
 
     @property
     def discards_writes(self) -> bool:
         """Whether it needs ``--discard-new-writes``."""
-        return self in (Action.GO_BACK, Action.START_OVER)
+        return self in (Action.ROLLBACK, Action.START_OVER)
 
 
 class Row(NamedTuple):
@@ -93,19 +115,18 @@ class Row(NamedTuple):
 
 # fmt: off
 TABLE: Final[Mapping[State, Row]] = {
-    State.EMPTY:               Row(Action.COPY,    Action.REFUSE,   Action.ABORT,   Action.REPLACE),
-    State.OCCUPIED:            Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,   Action.REPLACE),
-    State.COPYING:             Row(Action.COPY,    Action.CUT_OVER, Action.ABORT,   Action.COPY),
-    State.SOURCE_LOST:         Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,   Action.REFUSE),
-    State.SOURCE_MOVED:        Row(Action.COPY,    Action.REFUSE,   Action.ABORT,   Action.COPY),
-    State.SOURCE_UNRELATED:    Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,   Action.REPLACE),
-    State.COPY_BROKEN:         Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,   Action.REPLACE),
-    State.CUTOVER_INTERRUPTED: Row(Action.REFUSE,  Action.CUT_OVER, Action.ABORT,   Action.REFUSE),
-    State.CUTOVER_UNVERIFIED:  Row(Action.REFUSE,  Action.REFUSE,   Action.GO_BACK, Action.START_OVER),
-    State.FINISHED:            Row(Action.CONFIRM, Action.CONFIRM,  Action.GO_BACK, Action.START_OVER),
-    State.FENCE_LOST:          Row(Action.REFUSE,  Action.WARN,     Action.GO_BACK, Action.START_OVER),
-    State.FENCE_LIFTED:        Row(Action.REFUSE,  Action.WARN,     Action.ABORT,   Action.REPLACE),
-    State.OTHER_SOURCE:        Row(Action.REFUSE,  Action.REFUSE,   Action.GO_BACK, Action.START_OVER),
+    State.EMPTY:               Row(Action.COPY,    Action.REFUSE,   Action.ABORT,    Action.REPLACE),
+    State.OCCUPIED:            Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,    Action.REPLACE),
+    State.COPYING:             Row(Action.COPY,    Action.CUT_OVER, Action.ABORT,    Action.COPY),
+    State.SOURCE_LOST:         Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,    Action.REFUSE),
+    State.SOURCE_MOVED:        Row(Action.COPY,    Action.REFUSE,   Action.ABORT,    Action.COPY),
+    State.SOURCE_UNRELATED:    Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,    Action.REPLACE),
+    State.COPY_BROKEN:         Row(Action.REFUSE,  Action.REFUSE,   Action.ABORT,    Action.REPLACE),
+    State.CUTOVER_INTERRUPTED: Row(Action.REFUSE,  Action.CUT_OVER, Action.ABORT,    Action.REFUSE),
+    State.CUTOVER_UNVERIFIED:  Row(Action.REFUSE,  Action.REFUSE,   Action.ROLLBACK, Action.START_OVER),
+    State.FINISHED:            Row(Action.CONFIRM, Action.CONFIRM,  Action.ROLLBACK, Action.START_OVER),
+    State.FENCE_LOST:          Row(Action.REFUSE,  Action.WARN,     Action.ROLLBACK, Action.START_OVER),
+    State.OTHER_SOURCE:        Row(Action.REFUSE,  Action.REFUSE,   Action.REFUSE,   Action.START_OVER),
 }
 # fmt: on
 
@@ -114,14 +135,16 @@ def state_of(facts: Facts) -> State:
     """Roles outrank the note, because a restart or a failover ends a copy without changing the note."""
     if facts.copied is not None:
         return _while_copying(facts)
-    is_finished = facts.stage is Stage.FINISHED
-    if not facts.keys and not (is_finished and facts.is_fenced):
+    if facts.note is not None and facts.stage is Stage.FINISHED and facts.is_own_source:
+        is_writable = facts.is_fenced is False and not facts.problem
+        return State.FENCE_LOST if facts.note.fenced and is_writable else State.FINISHED
+    if not facts.keys:
         return State.EMPTY
-    if facts.note is not None and is_finished:
-        return _after_cutover(facts, facts.note)
-    if facts.is_fenced or (facts.is_fenced is None and facts.stage is Stage.CUTOVER):
+    if facts.stage is Stage.FINISHED:
+        return State.OTHER_SOURCE
+    if facts.is_fenced or facts.stage is Stage.CUTOVER:
         return State.CUTOVER_UNVERIFIED
-    return State.COPY_BROKEN if facts.stage in (Stage.COPYING, Stage.CUTOVER) else State.OCCUPIED
+    return State.COPY_BROKEN if facts.stage is Stage.COPYING else State.OCCUPIED
 
 
 def _while_copying(facts: Facts) -> State:
@@ -134,28 +157,21 @@ def _while_copying(facts: Facts) -> State:
     return State.SOURCE_MOVED if is_successor or not facts.keys else State.SOURCE_UNRELATED
 
 
-def _after_cutover(facts: Facts, note: Migration) -> State:
-    if facts.is_fenced:
-        return State.FINISHED
-    is_same_process = bool(note.fenced) and facts.old.get("run_id", "").startswith(note.fenced)
-    if not is_same_process and note.source != str(facts.source):
-        return State.OTHER_SOURCE
-    if not note.fenced or facts.is_fenced is None or facts.problem:
-        return State.FINISHED
-    return State.FENCE_LIFTED if is_same_process else State.FENCE_LOST
-
-
 # ---------------------------------------------------------------- the state in words, with the next step
 
 _REPLACE: Final = "To delete all its keys, including any that exist nowhere else, repeat the command with --replace"
-_GO_BACK: Final = (
-    "Going back loses every write that {name} has accepted. "
-    "If you must, stop its clients, and use --abort --discard-new-writes"
+_ROLLBACK: Final = (
+    "A rollback loses every write that {name} has accepted. "
+    "If you must, stop its clients, and repeat the command with --abort --discard-new-writes"
+)
+_ONLY_COPY: Final = (
+    "{source} is empty, so the {keys} of {name} may be the only copy, and no option erases them. "
+    "Keep {name}: --abort ends an unfinished import, and deletes nothing"
 )
 _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
     State.EMPTY: (
         "{name} is empty, and is not copying another server. {writes}",
-        "To start the copy, repeat the command without --finish, --abort or --check",
+        "To start the copy, repeat the command without --finish",
     ),
     State.OCCUPIED: (
         "{name} is not copying another server. It has {keys}, which a copy of {source} would erase.",
@@ -171,7 +187,8 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
             "If {source} has a successor, repeat the command without --finish, and with that address. "
             "That erases any write that the successor lacks."
         ),
-        "If the old deployment is lost, --abort makes {name} writable with the data that it has",
+        "If it has none, --abort makes {name} writable with these keys.",
+        "Do that first if {source} may restart without its data: {name} would copy the empty server",
     ),
     State.SOURCE_MOVED: (
         "{name} is copying {copied}, not {source}. {writes}",
@@ -196,16 +213,11 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
         "If clients already write to {name}, keep it: their writes exist nowhere else.",
         "If not, erase its {keys} and copy again: repeat the command with --replace --discard-new-writes",
     ),
-    State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _GO_BACK),
+    State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _ROLLBACK),
     State.FENCE_LOST: (
-        "The import is finished, but {source} has restarted and accepts writes again. They are not copied.",
-        "Shut it down, after its sentinels.",
-        _GO_BACK,
-    ),
-    State.FENCE_LIFTED: (
-        "The import is finished, but {source} has been made writable again. Its new writes are not copied.",
-        "If the clients use {name}, shut the old master down, after its sentinels.",
-        "If they have gone back, without the writes that {name} has accepted, repeat the command with --abort",
+        "The import is finished, but both masters accept writes, and none are copied. {writes}",
+        "A restart removes the fence. Shut the old servers down, after their sentinels.",
+        _ROLLBACK,
     ),
     State.OTHER_SOURCE: (
         "{name} has finished an import from {noted}, not from {source}. Check the address.",
@@ -217,6 +229,9 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
 def describe(facts: Facts) -> str:
     """The state, what it means, and the next step."""
     state = state_of(facts)
+    texts = _TEXTS[state]
+    if facts.may_be_only_copy and TABLE[state].replace.erases:
+        texts = (texts[0], _ONLY_COPY)
     lines = (
         line.format(
             name=facts.name,
@@ -226,14 +241,17 @@ def describe(facts: Facts) -> str:
             noted=facts.note and facts.note.source,
             writes=_writes(facts),
         ).rstrip()
-        for line in _TEXTS[state]
+        for line in texts
     )
     return "\n".join([f"State: {state}", *lines])
 
 
 def _writes(facts: Facts) -> str:
-    if facts.is_fenced:
-        return f"{facts.source} is fenced, and refuses writes."
     if not facts.old:
         return f"{facts.source} cannot be queried."
-    return "" if facts.is_fenced is None or facts.problem else f"{facts.source} accepts writes."
+    if (successor := servers.master_of(facts.old)) is not None:
+        return f"{facts.source} is now a replica of {successor}, which may accept writes."
+    if facts.is_fenced:
+        return "The old master is fenced, and refuses writes."
+    keys = counted(sum(servers.keys_by_database(facts.old).values()), "key")
+    return f"The old master has {keys}{'' if facts.is_fenced is None else ', and is not fenced'}."

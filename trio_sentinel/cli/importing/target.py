@@ -88,7 +88,7 @@ class Target:
         async def write(address: Address) -> None:
             async with open_connection(address, self.login) as connection:
                 title = Title.of(await servers.read_settings(connection, [TITLE_SETTING]))
-                if title.migration != note:
+                if title.migration is None or title.migration.serial < note.serial:
                     await servers.change_settings(connection, {TITLE_SETTING: replace(title, migration=note).render()})
                     if servers.master_of(await servers.read_info(connection)) in self.addresses:
                         await connection.ask("CONFIG", "REWRITE")

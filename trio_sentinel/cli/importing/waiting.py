@@ -45,7 +45,7 @@ async def wait_sentinels(target: Target, condition: Callable[[MasterReport], boo
         await trio.sleep(POLL_S / 5 if trio.current_time() - began < 2 else POLL_S)
 
 
-async def wait_copied(target: Target, source: Source) -> Mapping[Address, Fields]:
+async def wait_copied(target: Target, source: Source, *, lock: Connection | None = None) -> Mapping[Address, Fields]:
     """Wait until the master has the source's stream, and its replicas and files have its data. Returns their INFOs."""
     limit_s = max(STALLED_S, source.login.timeout_s)
     shown, alive_at, first = Progress(), trio.current_time(), await source.info(timeout_s=limit_s)
@@ -73,6 +73,8 @@ async def wait_copied(target: Target, source: Source) -> Mapping[Address, Fields
                 f"{target.master} does not receive the replication stream of {source.address}. Its log has the "
                 "reason. It must reach that address, trust its certificate, and be permitted PSYNC"
             )
+        if lock is not None:
+            await lock.ask("PING")  # the server may close idle connections
         await trio.sleep(POLL_S)
 
 

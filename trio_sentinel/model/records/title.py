@@ -59,7 +59,7 @@ class Migration(NamedTuple):
 
     @staticmethod
     def after(
-        last: Migration | None, stage: Stage, source: Address, *, replicas: int = 0, fenced: str = ""
+        last: Migration | None, stage: Stage, source: Address | str, *, replicas: int = 0, fenced: str = ""
     ) -> Migration:
         """The record that replaces `last`. A repeated step keeps the serial."""
         note = Migration(last.serial if last else 0, stage, str(source), replicas, fenced[:_PROCESS_CHARS])

@@ -16,10 +16,12 @@ from trio_sentinel.model.records.title import Migration, Stage
 from trio_sentinel.terminal import counted
 
 
-async def abort(master: Connection, target: Target, source: Source, facts: Facts, *, goes_back: bool) -> list[str]:
+async def abort(master: Connection, target: Target, source: Source, facts: Facts, *, rolls_back: bool) -> list[str]:
     """Make the old master writable, and the new one independent with whatever data it has. Returns warnings."""
-    note = Migration.after(facts.note, Stage.ABORTED, facts.copied or source.address)
-    if goes_back or facts.copied is not None or facts.stage not in (None, Stage.ABORTED):
+    note = Migration.after(
+        facts.note, Stage.ABORTED, facts.copied or (facts.note.source if facts.note else source.address)
+    )
+    if rolls_back or facts.copied is not None or facts.stage not in (None, Stage.ABORTED):
         warnings = await reopen(target, source, facts)  # first, because clients may be waiting
         if facts.copied is not None:
             await _wait_loaded(master)
@@ -28,14 +30,15 @@ async def abort(master: Connection, target: Target, source: Source, facts: Facts
         await target.record(note)
         keys = counted(await target.count_keys(master), "key")
         say(f"{target.name} keeps its {keys}, and accepts writes. Nothing is copied in either direction.")
-        if not facts.problem:
-            say(f"All clients must use {source.address}. To import again, repeat the command without --abort")
+        if facts.is_own_source and not (facts.problem or facts.may_be_only_copy):
+            say(f"All clients must use {source.address}.")
+            say("To erase those keys and import again, repeat the command with --replace instead of --abort")
     else:
         say(f"{target.name} is not copying another server")
-        foreign = f"{source.address} is fenced, perhaps by a cutover to another deployment. If not, lift that.\n{LIFT}"
+        foreign = f"{source.address} is fenced, perhaps by a cutover to another deployment. If not:\n{LIFT}"
         warnings = [foreign] if facts.is_fenced else []
     if not (warnings := [*warnings, *await target.repair(await target.shared_settings())]):
-        say("All new servers have their own settings")
+        say("The replication settings of the new servers are restored")
     return warnings
 
 
@@ -44,10 +47,13 @@ async def reopen(target: Target, source: Source, facts: Facts) -> list[str]:
     if facts.problem:  # the source may be gone for good, which must not prevent an abort
         cause = facts.problem.splitlines()[0]
         return [f"{cause}\nIf --finish was interrupted, the old servers may still refuse writes. {LIFT}"]
-    if not facts.is_fenced and facts.stage is Stage.COPYING:
+    if not facts.is_own_source and (own := facts.copied or (facts.note and facts.note.source)):
+        return [f"The import was from {own}, not from {source.address}. Any fence stays. {LIFT}"]
+    was_fenced = facts.note is not None and bool(facts.note.fenced)
+    if not (facts.is_fenced or was_fenced or facts.stage is Stage.CUTOVER):
         return []
     warnings = await source.reopen(source.replicas(facts.old, target.addresses))
-    if facts.is_fenced:
+    if facts.is_fenced is not False:
         if await source.read_fence() is not False:
             raise Unusable("\n".join([f"The fence of {source.address} could not be lifted.", *warnings]))
         say(f"{source.address} accepts writes again.")
