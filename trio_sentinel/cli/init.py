@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from functools import partial
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.terminal import Screen, plain_width, print_error, printable, rich_console
-
-if TYPE_CHECKING:
-    from trio_sentinel.provision.deployment import Setup
 
 ABOUT: Final = """\
 Generate a production deployment: a folder for each host, with a sentinel, the
@@ -53,7 +48,7 @@ def make_parser() -> access.Parser:
     add(
         "--setup",
         choices=("available", "durable"),
-        help="never refuse a write, or stop rather than lose a confirmed one (default: ask; in a script, durable)",
+        help="never refuse a write, or stop rather than lose a confirmed one (a new inventory's default: durable)",
     )
     add("--plan", action="store_true", help="show what would change, and write nothing")
     add("--renew", action="store_true", help="issue new certificates, even if they are not due yet")
@@ -66,24 +61,6 @@ def make_parser() -> access.Parser:
     )
     add("--retire", action="store_true", help="finish a rotation: stop accepting the old secrets")
     return parser
-
-
-def _is_interactive() -> bool:
-    return sys.stdin is not None and sys.stdin.isatty() and sys.stdout.isatty()
-
-
-def _ask_for_setup(screen: Screen) -> Setup:
-    """Raises EOFError."""
-    from trio_sentinel.provision.summary import SETUPS
-
-    screen.say("Choose a set-up. You can change it later, without downtime.", "bold")
-    screen.facts(list(SETUPS.items()))
-    while True:
-        answer = input("available or durable? [available] ").strip().lower()
-        for setup in SETUPS:
-            if setup.startswith(answer):
-                screen.say("")
-                return setup
 
 
 def init(words: Sequence[str]) -> int:
@@ -107,14 +84,13 @@ def init(words: Sequence[str]) -> int:
                 retire=given.retire,
                 renew=given.renew,
                 setup=given.setup,
-                ask=partial(_ask_for_setup, screen) if _is_interactive() else None,
             )
             if not given.plan:
                 workspace.apply(plan)
     except Refused as error:
         print_error("\n".join(map(printable, str(error).split("\n"))))
         return 1
-    except (EOFError, KeyboardInterrupt):
+    except KeyboardInterrupt:
         print_error("\nInterrupted. Run the command again to complete it")
         return 1
     except OSError as error:

@@ -143,8 +143,8 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
         return
     for master in plan.deployment.masters:
         yield f"set-up of {master.name}", _setup(master)
-        if master.runs_relay:
-            yield f"relay of {master.name}", f"{master.relay}, on port {master.relay_port}"
+        if master.runs_relay or master.durable:
+            yield f"relay of {master.name}", _relay(master)
         if master.durable:
             yield f"flushing of {master.name}", _flushing(master)
     for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
@@ -161,11 +161,24 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 def _setup(master: Master) -> str:
     if not master.durable:
-        return master.setup
+        return "available: a failover can lose acknowledged writes, even with the relay or WAIT"
     text, usual = f"durable, with WAIT {master.durable}", confirmations_for("durable", len(master.servers))
     if master.durable < usual:
         text += f". To survive the loss of {usual} servers, make clients send WAIT {usual}, then set durable = {usual}"
     return text
+
+
+def _relay(master: Master) -> str:
+    text = f"{master.relay}, on port {master.relay_port}" if master.runs_relay else "off"
+    if master.durable and (clients := " and ".join(_bypassing(master).values())):
+        text += f": {clients} are unprotected unless they send WAIT {master.durable}. See the steps below"
+    return text
+
+
+def _bypassing(master: Master) -> dict[str, str]:
+    """The clients that bypass the relay, by the line of the inventory that would change that."""
+    missing = {} if master.relay == "enabled" else {'relay = "enabled"': "HAProxy's clients"}
+    return missing | ({} if master.discovery else {"discovery = true": "Sentinel clients"})
 
 
 def _flushing(master: Master) -> str:
@@ -242,10 +255,13 @@ def _steps_to_protection(plan: Plan, master: Master) -> Iterator[str]:
     was = None if plan.before is None else plan.before.masters.get(master.name)
     apply = "in the master's table, run init, and install all hosts."
     if not master.runs_relay:
-        yield f'Set relay = "standby" {apply}'
-    missing = {} if master.relay == "enabled" else {'relay = "enabled"': "HAProxy's clients"}
-    missing |= {} if master.discovery else {"discovery = true": "Sentinel clients"}
-    if missing:
+        yield f'Set relay = "standby" {apply} The servers restart, one at a time.'
+    if missing := _bypassing(master):
+        group = next(one for one in plan.deployment.groups if master in one.masters)
+        yield (
+            f"In the firewall, open port {master.relay_port} to all hosts and applications, and port "
+            f"{group.discovery_port} to the applications."
+        )
         yield (
             f"Set {' and '.join(missing)} {apply} Until then, {' and '.join(missing.values())} bypass the relay, and "
             f"need WAIT {master.durable}."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
@@ -85,12 +85,10 @@ def make_plan(
     retire: bool = False,
     renew: bool = False,
     setup: Setup | None = None,
-    ask: Callable[[], Setup] | None = None,
 ) -> Plan:
-    """Work out all files, and write none. `ask` chooses the set-up of a new inventory if `setup` does not. Raises
-    Refused and OSError."""
+    """Work out all files, and write none. Raises Refused and OSError."""
     inventory, folder = locate(argument)
-    deployment, new_inventory = _deployment(inventory, folder.name, addresses, setup, ask)
+    deployment, new_inventory = _deployment(inventory, folder.name, addresses, setup)
     before = _read_vault(folder)
     if before is None and (rotate or retire or renew):
         raise Refused(f"There are no secrets in {folder} yet. Run this in the directory where you first ran init")
@@ -143,12 +141,12 @@ def _content(path: Path) -> bytes | None:
 
 
 def _deployment(
-    inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None, ask: Callable[[], Setup] | None
+    inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None
 ) -> tuple[Deployment, bytes | None]:
     """With it, the new content of the inventory if `addresses` or `setup` change it."""
     content = _content(inventory)
     if content is None:
-        return _create(inventory, name, addresses, setup, ask)
+        return _create(inventory, name, addresses, setup)
     if 0 < len(addresses) < MIN_HOSTS:
         raise Refused(f"List all hosts, at least three, including those that are in {inventory} already")
     known = read_inventory(content, str(inventory))
@@ -161,6 +159,8 @@ def _deployment(
         if has_hosts and has_setup:
             return known, None
         choose = f'Write setup = "{setup}" for {", ".join(differing)}, in place of any line with durable'
+        if setup == "available" and any(one.relay == "enabled" for one in masters):
+            choose += ' or relay = "enabled"'
         edit = choose if has_hosts else "Change the hosts there"
         raise Refused(
             f"{inventory} was edited, so init does not rewrite it. {edit}, and run:\ntrio-sentinel init {inventory}"
@@ -171,16 +171,13 @@ def _deployment(
     return read_inventory(wanted, str(inventory)), None if wanted == content else wanted
 
 
-def _create(
-    inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None, ask: Callable[[], Setup] | None
-) -> tuple[Deployment, bytes]:
+def _create(inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None) -> tuple[Deployment, bytes]:
     if not addresses:
         if (other := inventory.with_name(name)).is_file():
             raise Refused(f"{other} is not an inventory. Write one in TOML (docs/inventory.md), and name it NAME.toml")
         example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
         raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")
     unchosen = _with_defaults(name, addresses)
-    setup = setup or (ask() if ask else None)
     content = simple_inventory(name, unchosen.hosts, confirmations_for(setup, len(unchosen.hosts)))
     return read_inventory(content, str(inventory)) if setup else unchosen, content
 

@@ -39,20 +39,26 @@ def test_every_new_inventory_states_its_setup(init, hosts, setup, expected) -> N
     assert "Nothing has changed" in init("shop", *hosts)[1]
 
 
-@pytest.mark.parametrize(("answers", "expected"), [([""], 0), (["yes", " Durable"], 1), (["a"], 0), ([], None)])
-def test_a_terminal_is_asked_once(init, monkeypatch, answers, expected) -> None:
-    def answer(prompt: str) -> str:
-        if not answers:
-            raise EOFError
-        return answers.pop(0)
+def test_a_terminal_gets_the_same_setup_as_a_script(init, monkeypatch) -> None:
+    for stream in ("stdin", "stdout"):
+        monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
+    monkeypatch.setattr("builtins.input", lambda prompt: "")
+    status, output = init("shop", *THREE)
+    assert (status, confirmations(), HINT in output) == (0, 1, True)
 
-    monkeypatch.setattr("builtins.input", answer)
-    monkeypatch.setattr("trio_sentinel.cli.init._is_interactive", lambda: True)
-    status, _ = init("shop", *THREE)
-    if expected is None:
-        assert (status, list(Path().iterdir())) == (1, [])
-    else:
-        assert (init("shop", *FIVE)[0], confirmations()) == (0, expected)
+
+def test_a_change_of_the_setup_reports_which_clients_are_unprotected(init) -> None:
+    init("shop", *THREE, "--setup", "available")
+    for more in (["--plan"], []):
+        output = init("shop", "--setup", "durable", *more)[1]
+        assert "relay of shop off: HAProxy's clients and Sentinel clients are unprotected" in output
+        assert "open port 9379" in output
+    for lines in ('relay = "standby"', 'relay = "enabled"', 'relay = "enabled"\ndiscovery = true'):
+        Path("shop.toml").write_text(OF_0_2_0 + lines)
+        assert ("unprotected" in init("shop")[1]) == ("discovery" not in lines)
+    assert 'with durable or relay = "enabled"' in init("shop", "--setup", "available")[1]
+    Path("shop.toml").write_text(OF_0_2_0 + 'setup = "available"')
+    assert "can lose acknowledged writes" in init("shop")[1]
 
 
 def test_an_inventory_without_a_setup_stays_as_it_is_until_one_is_chosen(init) -> None:
