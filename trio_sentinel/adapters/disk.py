@@ -27,10 +27,11 @@ from typing import Final
 
 from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.system import STATE_DIR_HINT
-from trio_sentinel.errors import SentinelError, StartupError
+from trio_sentinel.errors import ConfigError, SentinelError, StartupError
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.wire.conf import Configuration, load_configuration
 from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_write
+from trio_sentinel.wire.conf.rewrite import MARKER
 from trio_sentinel.wire.signs import is_utf_16, without_mark
 
 NEW_FILE_MODE: Final = 0o600
@@ -46,6 +47,10 @@ NO_RENAME: Final = frozenset({errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EPER
 """Errors of creating or renaming the temporary file after which the file itself may still be writable."""
 LASTING: Final = NO_RENAME | {errno.EINVAL, errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 """Errors of a save that do not end by themselves, unlike a full disk."""
+MAY_BE_CORRUPT: Final = (
+    "This file also holds the sentinel's votes. If nobody wrote that line, do not just remove it: see "
+    "'A sentinel's state file is corrupt' in docs/troubleshooting.md."
+)
 
 LEAST_TRIED_BYTES: Final = 4096
 """This much must fit on the disk for a save to seem possible, even if the file is smaller."""
@@ -439,7 +444,12 @@ def load_file(
         StartupError: the file, or one it includes, cannot be read.
     """
     text = b"" if path is None else read_configuration(path)
-    return load_text(text, path=path, options=options, stdin=stdin, open_log=open_log)
+    try:
+        return load_text(text, path=path, options=options, stdin=stdin, open_log=open_log)
+    except ConfigError as error:
+        if MARKER in text:
+            error.hint = f"{error.hint}\n{MAY_BE_CORRUPT}".lstrip()
+        raise
 
 
 def read_configuration(path: str, *, if_any: bool = False) -> bytes:

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
+import shlex
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,11 +20,26 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import ConfigError, StartupError
+from trio_sentinel.files import read_small
 from trio_sentinel.wire.conf import Configuration, load_configuration, rewrite_configuration
+from trio_sentinel.wire.conf.in_place import has_zeroed_statements
 from trio_sentinel.wire.conf.merge import merge
 
 STATE: Final = "sentinel.conf"
 OPERATOR: Final = "operator.conf"
+ADVICE: Final = {
+    STATE: (
+        "This sentinel's state file is corrupt. Do not edit it or restore a copy: the sentinel could vote twice.\n"
+        "Wait until `trio-sentinel status` shows that a majority of the sentinels is up, with a working master and no "
+        "failover in progress. Then run this, and start the sentinel, which rejoins with a new ID:\n"
+        "  mv {path} {path}.corrupt\n"
+        "Without such a majority, see 'A sentinel's state file is corrupt' in docs/troubleshooting.md."
+    ),
+    OPERATOR: (
+        "This copy of the configuration is corrupt. The votes are not in it. Run this, and start the sentinel:\n"
+        "  mv {path} {path}.corrupt"
+    ),
+}
 
 
 class Merged(Struct, frozen=True):
@@ -81,15 +97,18 @@ def load(
 
 def merged_with_state(now: Configuration, operator: bytes, state_dir: str) -> Merged:
     """The configuration `now`, whose text is `operator`, with the state. Raises as `load` does."""
-    state_path = str(Path(state_dir, STATE))
+    state_path, operator_path = str(Path(state_dir, STATE)), str(Path(state_dir, OPERATOR))
     old_state = disk.read_configuration(state_path, if_any=True)
-    old_operator = disk.read_configuration(str(Path(state_dir, OPERATOR)), if_any=True)
+    old_operator = disk.read_configuration(operator_path, if_any=True)
+    # `save` creates the second file only after a whole state. Until then, the state may have been put there by hand.
+    if Path(operator_path).exists() and Path(state_path).exists() and (damage := _damage(state_path, old_state)):
+        raise _corrupt(state_path, ConfigError(damage))
     if not old_state.strip():
         state = operator
     elif operator == old_operator:
         state = old_state
     else:
-        merged = merge(_kept(old_operator, OPERATOR, now), now, _kept(old_state, state_path, now))
+        merged = merge(_kept(old_operator, operator_path, now), now, _kept(old_state, state_path, now))
         state = rewrite_configuration(operator, merged, merged.snapshot)
     return Merged(replace(_kept(state, state_path, now), warnings=now.warnings), state, operator)
 
@@ -115,8 +134,6 @@ def save(merged: Merged) -> None:
     for path, content in ((state, merged.state), (state.with_name(OPERATOR), merged.operator)):
         try:
             if disk.read_configuration(str(path), if_any=True) != content:
-                with suppress(FileExistsError):  # only we may read a new file, because there may be passwords in it
-                    os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
                 disk.save_file(str(path), content)
         except OSError as error:
             raise _unusable(str(state.parent), error) from error
@@ -136,4 +153,19 @@ def _kept(text: bytes, path: str, now: Configuration) -> Configuration:
             working_dir=now.directives.dir,
         )
     except ConfigError as error:
-        raise ConfigError(f"{path}: {error.problem}", line=error.line, source=error.source) from None
+        raise _corrupt(path, error) from None
+
+
+def _damage(path: str, state: bytes) -> str:
+    """Why no save can have written this state. The parser would accept what is left of it, and the sentinel would run
+    without its votes, or even without its passwords."""
+    if has_zeroed_statements(read_small(path)):
+        return "The file contains NUL bytes"
+    if not state.endswith(b"\n") or re.search(rb"(?m)^sentinel current-epoch ", state) is None:
+        return "The file is incomplete"
+    return ""
+
+
+def _corrupt(path: str, error: ConfigError) -> ConfigError:
+    hint = ADVICE[Path(path).name].format(path=shlex.quote(path))
+    return ConfigError(f"{path}: {error.problem}", line=error.line, source=error.source, hint=hint)

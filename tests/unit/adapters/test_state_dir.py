@@ -141,3 +141,62 @@ def test_a_missing_directory_and_that_of_the_file_itself_are_refused(conf: Path)
     for path in (conf, state(conf) / "operator.conf"):
         with pytest.raises(StartupError, match="must be outside of the state directory"):
             state_dir.load(str(path), str(path.parent))
+
+
+DAMAGE = {
+    "garbage": lambda whole: whole + b"\xff\x01 garbage\n",
+    "empty": lambda whole: b"",
+    "zeroed": lambda whole: bytes(len(whole)),
+    "zeroed line": lambda whole: whole.replace(b"port 7", bytes(6)),
+    "cut in a number": lambda whole: whole[: whole.index(b"epoch 57") + 7],
+    "cut after a line": lambda whole: whole[: whole.index(b"sentinel leader-epoch")],
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "damage"), [*(("sentinel.conf", one) for one in DAMAGE), ("operator.conf", "garbage")]
+)
+def test_a_corrupt_file_is_refused_with_advice_that_works(conf: Path, name: str, damage: str) -> None:
+    run(start(conf), 57)
+    path = state(conf) / name
+    path.write_bytes(DAMAGE[damage](path.read_bytes()))
+    files = written(state(conf))
+    with pytest.raises(ConfigError) as caught:
+        start(conf)
+    assert f"mv {path} {path}.corrupt" in caught.value.hint
+    assert written(state(conf)) == files
+    path.rename(f"{path}.corrupt")
+    again = start(conf).snapshot
+    assert (again.my_id, again.current_epoch) == ((ME, 57) if name == "operator.conf" else (None, 0))
+
+
+@pytest.mark.parametrize("has_run", [False, True])
+def test_a_failed_save_of_a_new_state_is_not_taken_for_corruption(
+    conf: Path, monkeypatch: pytest.MonkeyPatch, has_run: bool
+) -> None:
+    if has_run:
+        Path(start(conf).path).unlink()
+
+    def fail(descriptor: int) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "fsync", fail)
+        with pytest.raises(StartupError):
+            start(conf)
+    assert start(conf).directives.port == 7
+
+
+def test_zeros_that_an_interrupted_save_has_appended_are_no_corruption(conf: Path) -> None:
+    run(start(conf), 57)
+    with open(state(conf) / "sentinel.conf", "ab") as file:
+        file.write(bytes(512) + b"7\n#>sentinel current-epoch 58\n")
+    assert start(conf).snapshot.current_epoch == 57
+
+
+def test_a_bad_line_in_a_configuration_that_holds_the_state_points_to_the_manual(conf: Path) -> None:
+    run(disk.load_file(str(conf)), 57)
+    conf.write_bytes(DAMAGE["garbage"](conf.read_bytes()))
+    with pytest.raises(ConfigError) as caught:
+        disk.load_file(str(conf))
+    assert "docs/troubleshooting.md" in caught.value.hint

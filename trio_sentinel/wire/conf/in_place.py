@@ -78,6 +78,15 @@ def content_of(present: bytes) -> bytes:
     return _without_torn_journals(present)
 
 
+def has_zeroed_statements(present: bytes) -> bool:
+    """Whether there are NUL bytes in or before a ``sentinel`` line. `content_of` drops them, but an interrupted save
+    leaves them only after the content, or above a journal."""
+    if HEADER in present or b"\0" not in present:
+        return False
+    line_start = present.rfind(b"\n", 0, present.index(b"\0")) + 1
+    return b"\nsentinel " in b"\n" + present[line_start:]
+
+
 def _journal(above: bytes, content: bytes) -> bytes:
     """`content` as comments, with a checksum of each sector that step 2 overwrites."""
     checksums = b" ".join(b"%08x" % zlib.crc32(sector) for sector in _sectors(above))
