@@ -33,8 +33,9 @@ def pack() -> tuple[str, dict[str, bytes]]:
     sources, requirements = _sources(), (here / REQUIREMENTS).read_bytes()
     name = f"{VERSION}-{digest(_record(sources) + requirements)[:12]}"
     script = (here / "install.sh").read_text().replace("@RELEASE@", f"{RELEASES}/{name}")
-    script = script.replace("@WHEEL@", WHEEL)
-    return name, {"install.sh": script.encode(), REQUIREMENTS: requirements, WHEEL: _wheel(sources)}
+    wheel = _wheel(sources)
+    script = script.replace("@WHEEL@", WHEEL).replace("@DIGEST@", digest(requirements + wheel))
+    return name, {"install.sh": script.encode(), REQUIREMENTS: requirements, WHEEL: wheel}
 
 
 def _sources() -> dict[str, bytes]:

@@ -15,7 +15,7 @@ from tests.lab.harness.waiting import Wrong
 from tests.lab.systemd.containers import Container
 from tests.lab.systemd.image import ROOT, VALKEY
 
-PAGES = ("getting-started", "rotation", "inventory", "upgrades", "loss-reports", "migrating", "run")
+PAGES = ("getting-started", "rotation", "inventory", "upgrades", "loss-reports", "migrating", "run", "troubleshooting")
 SESSION = "/root/.session"
 
 

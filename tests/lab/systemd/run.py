@@ -20,7 +20,7 @@ import redis
 
 from tests.lab.harness.waiting import Wrong, check, wait_until
 from tests.lab.harness.writer import Writer
-from tests.lab.systemd import changes, faults, image, migration, rotations
+from tests.lab.systemd import changes, faults, image, migration, mishaps, rotations
 from tests.lab.systemd.application import AppClient, not_refused
 from tests.lab.systemd.containers import open_containers, own_cgroup
 from tests.lab.systemd.guide import User, blocks, commands_in
@@ -50,6 +50,7 @@ STEPS: dict[str, Step] = {
     for step in (
         *(permissions, faults.kill, faults.partition, faults.reboot, faults.power_cut, faults.late_address),
         *(changes.switchover, changes.change_setup, changes.backup),
+        *(mishaps.repeat, mishaps.interrupt, mishaps.corrupt_state),
         *(changes.add_host, rotations.renew, rotations.password, rotations.all_secrets),
         *(changes.remove_host, changes.reconfigure, changes.bad_config, changes.lower_maxmemory),
         *(changes.config_rewrite, changes.upgrade_server, changes.rebuild_host, rotations.lost_secrets),

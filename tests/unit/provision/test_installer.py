@@ -177,3 +177,10 @@ def test_a_setting_of_an_earlier_inventory_is_not_taken_for_a_fence() -> None:
 def test_a_packaged_server_that_is_in_use_is_not_stopped(sign: dict[str, str]) -> None:
     idle = {"role": "master", "loading": "0", "connected_clients": "1", "connected_slaves": "0"}
     assert servers.is_unused(idle) and not servers.is_unused(idle | sign)
+
+
+def test_a_manifest_of_another_release_is_refused(init) -> None:
+    init("shop", *HOSTS)
+    installer.refuse_other_release(read_folder(FOLDER), "release")
+    with pytest.raises(Refused, match="Copy it again"):
+        installer.refuse_other_release(read_folder(FOLDER), "earlier")

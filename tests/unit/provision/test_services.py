@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import os
+import signal
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 import pytest
+import trio
 from attrs import define, field
 from msgspec.structs import replace
 
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import record, servers, services, system
+from trio_sentinel.provision.install.__main__ import until_signal
 from trio_sentinel.provision.install.installer import apply_or_roll_back
 from trio_sentinel.provision.install.record import Copy, Installed, read_record
 from trio_sentinel.provision.manifest import Service
@@ -32,6 +37,8 @@ class Host:
     masters: list[str] = field(factory=list)
 
     def systemctl(self, verb: str, *units: str) -> None:
+        if verb == "stop":
+            self.runs_with = ""
         if verb == "start":
             self.starts, self.runs_with = self.starts + 1, self.conf.read_text()
 
@@ -105,3 +112,87 @@ async def test_files_that_never_worked_are_not_restored(host: Host) -> None:
     for _ in range(2):
         with pytest.raises(Refused, match=r"its last words$"):
             await host.install("bad")
+
+
+class Killed(BaseException):
+    """Stands for SIGKILL."""
+
+
+async def is_killed(host: Host, text: str, step: int) -> bool:
+    """Install `text`, and end after that many writes and commands. False if there are fewer."""
+    steps = itertools.count()
+
+    def fatal(function):
+        def call(*words, **options) -> None:
+            function(*words, **options)
+            if next(steps) == step:
+                raise Killed
+
+        return call
+
+    with pytest.MonkeyPatch.context() as patch, suppress(Killed, Refused):
+        patch.setattr(system, "systemctl", fatal(system.systemctl))
+        patch.setattr(record, "write_file", fatal(record.write_file))
+        await host.install(text)
+    return next(steps) > step
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+@pytest.mark.parametrize(("killed", "then"), [("new", "new"), ("new", "old"), ("bad", "bad"), ("bad", "old")])
+async def test_the_next_run_completes_or_undoes_one_that_was_killed_at_any_step(
+    host: Host, monkeypatch: pytest.MonkeyPatch, killed: str, then: str, reboots: bool
+) -> None:
+    monkeypatch.setattr(os, "fsync", lambda descriptor: None)
+    for step in itertools.count():
+        await host.install("old")
+        if not await is_killed(host, killed, step):
+            break
+        if reboots:
+            host.systemctl("start")
+        with pytest.raises(Refused, match="rolled back") if then == "bad" else nullcontext():
+            await host.install(then)
+        assert host.runs_with == host.conf.read_text() == then.replace("bad", "old"), step
+
+
+async def test_a_repeated_run_changes_nothing(host: Host) -> None:
+    await host.install("first")
+    before = host.starts, host.conf.stat().st_ino, read_record()
+    await host.install("first")
+    assert (host.starts, host.conf.stat().st_ino, read_record()) == before
+
+
+async def test_a_sentinel_that_reached_no_majority_is_checked_again(host: Host, monkeypatch) -> None:
+    async def alone(self: Host, sentinel: Service) -> str:
+        return "no majority"
+
+    monkeypatch.setattr(Host, "why_no_majority", alone, raising=False)
+    monkeypatch.setitem(globals(), "SERVER", replace(SERVER, kind="sentinel"))
+    await host.install("first")
+    for _ in range(2):
+        with pytest.raises(Refused, match="no majority"):
+            await host.install("second")
+    assert host.starts == 2
+
+
+async def test_a_lost_connection_does_not_prevent_a_rollback(host: Host, monkeypatch) -> None:
+    def fail(*words: object, **options: object) -> None:
+        raise BrokenPipeError
+
+    await host.install("first")
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.stdout.write", fail)
+        with pytest.raises(Refused, match="rolled back"):
+            await host.install("bad")
+
+
+async def test_a_signal_takes_effect_at_the_next_wait() -> None:
+    done = []
+
+    async def work() -> None:
+        signal.raise_signal(signal.SIGTERM)
+        done.append("start")
+        await trio.sleep_forever()
+
+    with pytest.raises(KeyboardInterrupt):
+        await until_signal(work)
+    assert done == ["start"]

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import signal
 import sys
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import trio
@@ -13,9 +17,27 @@ from trio_sentinel.provision.install.installer import install, stop
 from trio_sentinel.terminal import print_error
 
 
+async def until_signal(work: Callable[[], Awaitable[None]]) -> None:
+    """Raises KeyboardInterrupt after a signal, but only where `work` waits: never among the writes of the files, or
+    between the stop and the start of a service."""
+    token = trio.lowlevel.current_trio_token()
+    with trio.CancelScope() as scope, ExitStack() as handlers:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                before = signal.signal(number, lambda *_: token.run_sync_soon(scope.cancel))
+                handlers.callback(signal.signal, number, before)
+        await work()
+    if scope.cancelled_caught:
+        raise KeyboardInterrupt
+
+
 def main() -> int:
     """The exit status."""
-    parser = argparse.ArgumentParser("install.sh", description="Install this folder, or apply what has changed.")
+    parser = argparse.ArgumentParser(
+        "install.sh",
+        description="Install this folder, or apply what has changed. Run it again to finish an interrupted run.",
+        epilog="To undo a change, revert it in the inventory, run init, and install the new folder.",
+    )
     parser.add_argument("folder", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("--server", metavar="PATH", help="the server to use (default: valkey-server or redis-server)")
     parser.add_argument(
@@ -36,7 +58,8 @@ def main() -> int:
         if given.stop:
             stop()
         else:
-            trio.run(lambda: install(given.folder, server=given.server, timeout_s=given.timeout, force=given.force))
+            work = partial(install, given.folder, server=given.server, timeout_s=given.timeout, force=given.force)
+            trio.run(until_signal, work)
     except Refused as error:
         print_error(str(error))
         return 1

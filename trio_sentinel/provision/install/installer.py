@@ -28,21 +28,22 @@ from trio_sentinel.provision.install import servers, system
 from trio_sentinel.provision.install.live import Live, monitored, with_masters
 from trio_sentinel.provision.install.record import Copy, Installed, read_record
 from trio_sentinel.provision.install.services import Failed, Services, disable, say
-from trio_sentinel.provision.install.trial import try_server
+from trio_sentinel.provision.install.trial import check_files, try_server
 from trio_sentinel.provision.manifest import ETC, SENTINEL_CONF, SENTINEL_STATE, Manifest, Service
 from trio_sentinel.provision.server_settings import Settings
 from trio_sentinel.wire.fields import number
 
 OTHER_SECRETS: Final = (
-    "This host belongs to another deployment, or this folder was generated with other secrets. Run init with the "
-    "original secrets.json. If that is lost, replace the secrets, with downtime: run install.sh --stop on all hosts, "
-    "then install.sh --force on each"
+    "This host belongs to another deployment, or this folder was generated with other secrets. Nothing was changed. "
+    "Copy the right folder, or run init with the original secrets.json. If that is lost, replace the secrets, with "
+    "downtime: run install.sh --stop on all hosts, then install.sh --force on each"
 )
 
 
 async def install(folder: Path, *, server: str | None, timeout_s: float, force: bool) -> None:
     """Raises Refused and OSError."""
     plan, found = read_folder(folder), read_record()
+    refuse_other_release(plan, Path(sys.prefix).name)
     _refuse_other_host(plan.host)
     if not force:
         _refuse_existing_sentinel(found)
@@ -56,8 +57,12 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
     for service in () if force else (one for one in wanted if one.master):
         with suppress(NoAnswer):
             refuse_full_memory(settings[service.master], await live.info(Address(plan.host, service.ports[0])))
+    files = await _files(folder, plan, settings, live)
+    check_files(files, has_haproxy=any(one.kind == "haproxy" for one in wanted))
     await _free_ports(plan.host, wanted, record)
 
+    if record.previous is not None:
+        say("Continuing after a run that did not finish")
     if record.deployment != plan.deployment:
         _disable_all(record)  # with other secrets, there is no switchover, no peer to wait for, and no way back
     record.keep_previous()
@@ -68,12 +73,13 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
     links = {manifest.PROGRAM: f"{sys.prefix}/bin/trio-sentinel"} | (
         {manifest.SERVER_PROGRAM: program} if program else {}
     )
-    record.replace_files(await _files(folder, plan, settings, live), links)
+    record.replace_files(files, links)
     missing = await apply_or_roll_back(services, wanted)
     if len(wanted) < len(plan.services):
         say("HAProxy is not installed. For clients without Sentinel support, install it and run this again.")
     for release in Path(manifest.RELEASES).iterdir():
         if release.is_dir() and not release.samefile(sys.prefix):
+            (release / "complete").unlink(missing_ok=True)  # first, or install.sh could reuse half of a release
             shutil.rmtree(release)
     if missing:
         say("Done. These sentinels cannot be used yet, which is expected until their hosts are installed:")
@@ -93,8 +99,7 @@ async def apply_or_roll_back(services: Services, wanted: Sequence[Service]) -> l
             await services.wait_in_sync(service)
     except Failed as failure:
         await _roll_back(services, failure)
-    record.previous = None
-    record.save()
+    record.finish()
     return missing
 
 
@@ -113,9 +118,11 @@ async def _roll_back(services: Services, failure: Failed) -> NoReturn:
             await services.wait_in_sync(service)
     except Refused as error:
         raise Refused(f"{failure}\nThe previous files were restored, but the host has not recovered. {error}") from None
-    record.previous = None
-    record.save()
-    raise Refused(f"{failure}\nThe change was rolled back: this host runs with its previous files")
+    record.finish()
+    raise Refused(
+        f"{failure}\nThe change was rolled back: this host runs with its previous files. Correct or revert the "
+        "change in the inventory, run init, and install all hosts"
+    )
 
 
 def stop() -> None:
@@ -177,6 +184,13 @@ def read_folder(folder: Path) -> Manifest:
             "folder again"
         )
     return plan
+
+
+def refuse_other_release(plan: Manifest, running: str) -> None:
+    """Raises Refused unless `plan` is for this release. Otherwise the services would be recorded as upgraded, and not
+    be restarted once the right release arrives."""
+    if not any(running in one.reads_at_start for one in plan.services):
+        raise Refused(f"The folder is incomplete. Copy it again: install.sh does not match {manifest.MANIFEST}")
 
 
 def refuse_mismatch(plan: Manifest, record: Installed | None) -> None:
@@ -248,7 +262,7 @@ async def with_known_masters(conf: str, live: Live) -> str:
     """A sentinel takes a changed address in ``sentinel monitor`` as a command, so each master keeps the one that it had
     on this host. For a new master, the running sentinels know better than the inventory."""
     merged_last = Path(SENTINEL_STATE, OPERATOR)
-    known = monitored(merged_last.read_text()) if merged_last.exists() else {}
+    known = monitored(merged_last.read_text(errors="replace")) if merged_last.exists() else {}
     if monitored(conf).keys() - known.keys():
         known = await live.current_masters() | known
     return with_masters(conf, known)

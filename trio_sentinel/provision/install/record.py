@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file
@@ -48,6 +49,10 @@ class Installed(Struct, kw_only=True):
     """By unit, as each was last applied."""
     previous: Previous | None = None
     """Kept until all services run with the new files, which may take several runs."""
+    unverified: set[str] = set()
+    """The units whose restart has begun, and that have not been seen working since."""
+    invocations: dict[str, str] = {}
+    """By unit, the process that `services` describes while a change is unfinished."""
 
     def save(self) -> None:
         """Write it to `RECORD`."""
@@ -64,10 +69,27 @@ class Installed(Struct, kw_only=True):
                 links={path: str(Path(path).readlink()) for path in LINKS if Path(path).is_symlink()},
                 services=dict(self.services),
             )
+            self.invocations = {unit: system.invocation_of(unit) for unit in self.services}
+
+    def finish(self) -> None:
+        """All services run with the installed files."""
+        self.previous, self.invocations = None, {}
+        self.save()
+
+    def mark_unfinished(self, service: Service, part: Literal["reads_at_start", "reloads"]) -> None:
+        """The next run restarts or reloads it, whichever files are installed by then. Until then it may hold its old
+        ports or its new ones."""
+        applied = self.services.get(service.unit, service)
+        ports = tuple(dict.fromkeys((*service.ports, *applied.ports)))
+        self.services[service.unit] = replace(applied, ports=ports, **{part: frozenset({INTERRUPTED})})
+        self.save()
 
     def replace_files(self, files: dict[str, Copy], links: dict[str, str]) -> None:
         """Install these, and remove the files that are not among them."""
-        for path, file in files.items():
+        changed = {path: file for path, file in files.items() if not Path(path).exists() or _copy(Path(path)) != file}
+        self.files = list(dict.fromkeys((*self.files, *files)))  # so that no file of an interrupted run is left behind
+        self.save()
+        for path, file in changed.items():
             Path(path).parent.mkdir(parents=True, exist_ok=True)
             write_file(Path(path), file.content, mode=file.mode, owner=file.owner)
         for old in set(self.files) - files.keys():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -29,7 +28,11 @@ NOT_RESTARTED: Final = (
     "{} was not restarted, because that could interrupt writes. Repair the cause and run this again, or add --force"
 )
 
-say = partial(print, flush=True)
+
+def say(text: str) -> None:
+    """A lost ssh connection must not end a change or its rollback."""
+    with suppress(OSError):
+        print(text, flush=True)
 
 
 class Failed(Refused):
@@ -37,8 +40,8 @@ class Failed(Refused):
 
 
 def action_for(service: Service, applied: Service | None, *, active: bool, outdated: bool = False) -> str | None:
-    """The least that brings a service up to date: ``start``, ``restart``, ``reload`` or nothing. `outdated`: a program
-    that it runs has been replaced."""
+    """The least that brings a service up to date: ``start``, ``restart``, ``reload`` or nothing. `outdated`: its
+    process may differ from `applied`, as when its program has been replaced."""
     if not active:
         return "start"
     if outdated or applied is None or not applied.reads_at_start <= service.reads_at_start:
@@ -51,6 +54,7 @@ def disable(unit: str, record: Installed) -> None:
     say(f"Stopping {unit}")
     system.systemctl("disable --now", unit)
     del record.services[unit]
+    record.unverified.discard(unit)
     record.save()
 
 
@@ -63,7 +67,7 @@ class Services:
     timeout_s: float
     force: bool
     _starts: dict[str, tuple[float, str]] = field(factory=dict, init=False)
-    """When this run started a unit, and the ID of that invocation."""
+    """Since when this run has watched a unit, and the ID of that invocation."""
 
     def disable_others(self, wanted: Collection[Service]) -> None:
         """Stop the services that are not `wanted`."""
@@ -74,7 +78,9 @@ class Services:
         """Raises Failed if it does not start, and Refused if the other hosts are not ready."""
         unit, applied = service.unit, self.record.services.get(service.unit)
         replaced = system.replaced_programs(unit)
-        action = action_for(service, applied, active=system.is_active(unit), outdated=bool(replaced))
+        # A process that started during an unfinished change, as after a reboot, may have read either set of files.
+        is_unknown = self.record.invocations.get(unit) not in (None, system.invocation_of(unit))
+        action = action_for(service, applied, active=system.is_active(unit), outdated=bool(replaced) or is_unknown)
         for program in replaced:
             say(f"{program} has changed since {unit} started")
         system.systemctl("enable --no-reload", unit)
@@ -82,33 +88,39 @@ class Services:
             action = "restart"
         if action == "restart" and service.kind == "server" and not self.force:
             await self._wait(service, self._release, "the other servers can take over", NOT_RESTARTED, PEERS_S)
+        if action == "restart":
+            self.record.unverified.add(unit)
+        began = time.time()
         if action in ("start", "restart"):
             say(f"{action.capitalize()}ing {unit}")
-            self._restart(service)
-        self.record.services[unit] = service
+            began = self._restart(service)
+        self.record.services[unit], self.record.invocations[unit] = service, system.invocation_of(unit)
         self.record.save()
-        if action == "restart" and service.kind == "sentinel":
+        self._starts[unit] = began, self.record.invocations[unit]
+        if action == "restart" or (unit in self.record.unverified and not self.force):
+            await self._verify(service)
+        self.record.unverified.discard(unit)
+        self.record.save()
+
+    async def _verify(self, service: Service) -> None:
+        if service.kind == "sentinel":
             await self._wait(service, self.live.why_no_majority, "the sentinel reaches a majority", SEE_LOG, PEERS_S)
-        elif action == "restart" and service.kind == "server":
+        elif service.kind == "server":
             await self.wait_in_sync(service)
 
     async def wait_in_sync(self, server: Service) -> None:
         """Raises Failed and Refused."""
         await self._wait(server, self.live.why_not_in_sync, f"{server.master} is replicating", SEE_LOG, self.timeout_s)
 
-    def _restart(self, service: Service) -> None:
-        self._mark_unfinished(service)
+    def _restart(self, service: Service) -> float:
+        """Returns the time at which the new process's log begins."""
+        self.record.mark_unfinished(service, "reads_at_start")
         system.systemctl("stop", service.unit)
         if service.kind == "server":
             servers.write_working_conf(service.master)
         began = time.time()
         self._systemctl("start", service.unit)
-        self._starts[service.unit] = began, system.invocation_of(service.unit)
-
-    def _mark_unfinished(self, service: Service) -> None:
-        """The next `apply` restarts it, whichever files are installed by then."""
-        self.record.services[service.unit] = replace(service, reads_at_start=frozenset({INTERRUPTED}))
-        self.record.save()
+        return began
 
     def _systemctl(self, verb: str, unit: str) -> None:
         began = time.time()
@@ -120,6 +132,7 @@ class Services:
     async def _reload(self, service: Service, applied: Service) -> bool:
         """False if it needs a restart after all."""
         say(f"Reloading {service.unit}")
+        self.record.mark_unfinished(service, "reloads")
         if service.kind != "server":
             self._systemctl("reload", service.unit)
             return True
@@ -180,5 +193,5 @@ class Services:
             return
         if not system.is_active(service.unit) or system.invocation_of(service.unit) != start[1]:
             del self._starts[service.unit]
-            self._mark_unfinished(service)
+            self.record.mark_unfinished(service, "reads_at_start")
             raise Failed(f"{service.unit} exited after its start:\n{system.log_of(service.unit, start[0])}")

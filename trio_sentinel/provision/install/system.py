@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import subprocess
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -17,10 +18,17 @@ LOG_LINES: Final = 12
 
 def run(*words: str, stdin: str = "") -> str:
     """The output of a command. Raises Refused if it fails."""
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, errors="replace", check=False)
+    done = _run(words, stdin)
     if done.returncode:
         raise Refused(f"{' '.join(words)} failed:\n{done.stdout}{done.stderr}".strip())
     return done.stdout
+
+
+def _run(words: Sequence[str], stdin: str = "") -> subprocess.CompletedProcess[str]:
+    """In its own session: if Ctrl-C or a hangup killed ``systemctl``, that would look like a failed service."""
+    return subprocess.run(
+        words, input=stdin, capture_output=True, text=True, errors="replace", check=False, start_new_session=True
+    )
 
 
 def systemctl(verb: str, *units: str) -> None:
@@ -30,7 +38,7 @@ def systemctl(verb: str, *units: str) -> None:
 
 def is_active(unit: str) -> bool:
     """Whether a service is running now."""
-    return subprocess.run(["systemctl", "--quiet", "is-active", unit], check=False).returncode == 0
+    return _run(["systemctl", "--quiet", "is-active", unit]).returncode == 0
 
 
 def invocation_of(unit: str) -> str:
@@ -71,6 +79,8 @@ def create_accounts() -> None:
 
 def link(path: str, target: str) -> None:
     """Create or replace a symbolic link in one step."""
+    if Path(path).is_symlink() and Path(path).readlink() == Path(target):
+        return
     temporary = Path(f"{path}.new")
     temporary.parent.mkdir(parents=True, exist_ok=True)
     temporary.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
-"""Starts a server with a folder's configuration before that is installed, so that a mistake stops no running server.
+"""Tests a folder's configuration before it is installed, so that a mistake stops no running service.
 
-The trial is a copy of the server's unit with its drop-ins, so it has the same user, sandbox and limits. Only its port,
-its data directory and the paths of the folder's files differ.
+A trial server runs in a copy of the server's unit with its drop-ins, so it has the same user, sandbox and limits. Only
+its port, its data directory and the paths of the folder's files differ.
 """
 
 from __future__ import annotations
@@ -9,8 +9,9 @@ from __future__ import annotations
 import grp
 import json
 import shutil
+import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -25,6 +26,7 @@ from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import system
 from trio_sentinel.provision.install.live import Live, cause_of
+from trio_sentinel.provision.install.record import Copy
 from trio_sentinel.provision.manifest import Manifest
 from trio_sentinel.provision.server_settings import Settings, lines_of
 
@@ -51,6 +53,25 @@ StandardOutput=append:{SCRATCH}/log
 StandardError=inherit
 """
 """The operator's hooks and runtime directories belong to the server that is running."""
+
+
+def check_files(files: Mapping[str, Copy], *, has_haproxy: bool) -> None:
+    """Raises Refused if HAProxy rejects these files, or this release's sentinel rejects them or its state."""
+    state = manifest.SENTINEL_STATE if Path(manifest.SENTINEL_STATE).exists() else str(SCRATCH)
+    etc = f"{SCRATCH}{manifest.ETC}"
+    try:
+        for target, file in files.items():
+            path = Path(f"{SCRATCH}{target}")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            write_file(path, file.content.replace(f"{manifest.ETC}/".encode(), f"{etc}/".encode()), mode=0o600)
+        program = (sys.executable, "-P", "-m", "trio_sentinel")
+        system.run(*program, "check", f"{etc}/{manifest.SENTINEL_CONF}", "--state-dir", state)
+        if has_haproxy:
+            system.run(manifest.HAPROXY_PROGRAM, "-c", "-f", f"{etc}/{manifest.HAPROXY_CONF}")
+    except Refused as error:
+        raise Refused(f"A service would not start, so nothing was changed. {error}") from None
+    finally:
+        shutil.rmtree(SCRATCH, ignore_errors=True)
 
 
 async def try_server(program: str, folder: Path, plan: Manifest, master: str, live: Live) -> Settings:
