@@ -200,3 +200,12 @@ def test_a_bad_line_in_a_configuration_that_holds_the_state_points_to_the_manual
     with pytest.raises(ConfigError) as caught:
         disk.load_file(str(conf))
     assert "docs/troubleshooting.md" in caught.value.hint
+
+
+@pytest.mark.xfail(strict=True, reason="the state has no end marker, so whole lines after current-epoch can be missing")
+def test_a_state_that_has_lost_its_last_line_is_refused(conf: Path) -> None:
+    run(start(conf), 57)
+    path = state(conf) / "sentinel.conf"
+    path.write_bytes(b"".join(path.read_bytes().splitlines(keepends=True)[:-1]))
+    with pytest.raises(ConfigError):
+        start(conf)
