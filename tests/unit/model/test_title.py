@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.records import title as module
 from trio_sentinel.model.records.title import NOTES, Title
 from trio_sentinel.model.values import Applied, FileEnd, Position
+from trio_sentinel.wire import readings
 
 RELEASED = [
     (" position=3:900+61,whole since=17,noted=99", "position", FileEnd(Position(3, 900, 17), 61, True, 99)),
@@ -36,6 +37,16 @@ def test_a_note_is_added_read_and_removed_without_touching_other_text(own: str, 
     assert found == Title(f"{own}{text} more", **{field: value})
     assert found.render() == f"{own}{text} more"
     assert replace(found, **{field: None}).render() == f"{own} more"
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a sentinel ignores a setting of more than 255 bytes")
+def test_a_sentinel_reads_the_title_of_a_detached_server_with_large_offsets() -> None:
+    title = (
+        b"{title} {listen-addr} {server-mode} unfenced=0,10,10 position=3:4715000+3807000,whole"
+        b" since=1798872094,noted=1798872102 stopped=clean,started=1798872102 relay=9379"
+        b" flushes=1,complete=1,started=1798872102 applied=0123abcd/9715000/3:4715000:1798872094+3807000"
+    )
+    assert readings.setting([b"proc-title-template", title]) is not None
 
 
 def test_the_other_notes_keep_their_order() -> None:
