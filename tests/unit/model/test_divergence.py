@@ -115,12 +115,12 @@ def test_salvaged_commands_are_no_proven_loss_if_the_file_of_the_master_may_have
     assert (loss.verdict, loss.commands, loss.salvaged) == ("unknown", None, "/salvage/1")
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the ID that a salvage gives a replica hides its estimated fork")
-def test_a_salvaged_replica_has_lost_nothing_if_the_file_of_the_master_is_complete() -> None:
+@pytest.mark.parametrize(("complete", "reports"), [(1, []), (0, [("unknown", None)])])
+def test_the_id_that_a_salvage_gives_a_replica_does_not_hide_an_estimated_fork(complete: int, reports: list) -> None:
     kit = healthy(aof_bytes=6000)
     restarted = old_master(1, run_id=RESTARTED, replid="B", aof_bytes=16_000, replicas=(R1, R2))
     kit.info(MASTER, restarted)
-    kit.hear(SettingHeard(ServerLink(NAME, MASTER), "proc-title-template", "flushes=1,complete=1,started=0"))
+    kit.hear(SettingHeard(ServerLink(NAME, MASTER), "proc-title-template", f"flushes=1,complete={complete},started=0"))
     behind = replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 13_000, master_link_up=False, keys=9)
     kit.info(R2, behind)
     kit.hear(SalvageEnded(ServerLink(NAME, R2), SalvageResult(path="/salvage/1", commands=19)))
@@ -128,7 +128,12 @@ def test_a_salvaged_replica_has_lost_nothing_if_the_file_of_the_master_is_comple
     kit.info(R1, replica_info(run_id=FIRST, replid="B", repl_offset=1, keys=9))
     kit.info(R2, replica_info(run_id=SECOND, replid="B", repl_offset=1, keys=9))
     kit.wait(20_000)
-    assert [one.amount for one in losses(kit, R2) if one.verdict == "lost"] == []
+    assert [(one.verdict, one.commands) for one in losses(kit, R2)] == reports
+
+
+def test_the_report_of_a_restarted_server_leads_to_the_salvage_of_serve() -> None:
+    loss = after(replace_master(healthy()), follower("B", 5000, run_id=RESTARTED))
+    assert loss.where.endswith(f"on {MASTER.host}. Run trio-sentinel salvage there")
 
 
 def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.model.given import MASTER, NAME, P1, R1, R2, Given, master_info
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, master_info, replica_info
 from tests.unit.model.test_divergence import (
     FIRST,
     FORK,
@@ -44,6 +44,16 @@ def planned() -> tuple[Given, SalvagePlan]:
     plan = demotion(kit).salvage
     assert plan is not None
     return kit, plan
+
+
+def test_a_plan_says_whether_the_fork_is_estimated_from_a_file() -> None:
+    kit = healthy(ENABLED)
+    kit.info(R1, replica_info(run_id=FIRST, replid="A", keys=9, aof_bytes=100))
+    kit.servers[R1].info = master_info(run_id=RESTARTED, replid="B", written_offset=0, keys=9, aof_bytes=110)
+    for run_id in (P1, P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    plan = demotion(kit).salvage
+    assert plan is not None and plan.is_fork_estimated and not planned()[1].is_fork_estimated
 
 
 def test_without_the_setting_nothing_is_salvaged() -> None:

@@ -150,6 +150,8 @@ class SalvagePlan(Struct, frozen=True, kw_only=True):
     """The master and its run ID."""
     epochs: tuple[Epoch, Epoch]
     """The configuration epoch of that master, and that of this sentinel's last vote."""
+    is_fork_estimated: bool = False
+    """Whether the master's part of the server's stream is known only from the length of an append-only file."""
 
 
 class SalvageResult(Struct, frozen=True, kw_only=True):

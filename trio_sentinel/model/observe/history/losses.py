@@ -85,8 +85,9 @@ def _close_holdings(
 ) -> Iterator[Loss]:
     """Report the older holdings of a server, unless the proof about confirmed writes is about to be complete."""
     kept = ancestry(s.lineage(master).forks, Point(newest, NO_END))
-    old = divergence.diverged(s, master, observed, newest, kept)
-    loss = divergence.loss_of(s, master, observed, old, kept, pending=pending) if old else None
+    has = divergence.with_complete_files(s, master, kept)
+    old = divergence.diverged(s, master, observed, newest, has)
+    loss = divergence.loss_of(s, master, observed, old, has, pending=pending) if old else None
     if loss is not None and divergence.is_worth_a_report(s, master, observed, old, loss):
         streams = [replid for replid, one in old.items() if one.file_of is None]
         is_proven = loss.verdict == "none" or (bool(streams) and confirmers.prove(s, master, streams, kept))

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import Fork, Point, ancestry
+from trio_sentinel.model.records.ledger import NO_END, Fork, Point, ancestry
 from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
@@ -32,7 +32,7 @@ UNPLACED: Final = "its data cannot be compared with the master's"
 UNSEEN: Final = "this sentinel did not see its last offset"
 
 ON_ITS_DISK: Final = "on that server, if it has kept them"
-IN_ITS_FILES: Final = "overwritten, unless serve has salvaged the server's files (see its log)"
+IN_ITS_FILES: Final = "overwritten, unless serve has salvaged them on {host}. Run trio-sentinel salvage there"
 NO_SALVAGE: Final = "overwritten, because salvage is not enabled"
 OVERWRITTEN: Final = "overwritten, unless another sentinel has salvaged them"
 
@@ -60,7 +60,7 @@ def unseen_by_rescue(s: Situation, master: Master, rescue: Rescue) -> Loss | Non
         return None
     if entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
         return None
-    where = IN_ITS_FILES if old.command.open else ON_ITS_DISK
+    where = IN_ITS_FILES.format(host=old.address.host) if old.command.open else ON_ITS_DISK
     return Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
 
 
@@ -114,6 +114,27 @@ def _bytes_beyond(forks: dict[str, Fork], kept: dict[str, int], points: list[Poi
     return sum(max(0, end - starts[replid]) for replid, end in ends.items()) if ends else None
 
 
+def estimated_forks(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> set[str]:
+    """The replication IDs with which the timeline leaves the ancestry of these datasets through an append-only file."""
+    forks = s.lineage(master).forks
+    return {
+        replid
+        for has in (ancestry(forks, point) for point in points)
+        for replid, fork in _file_forks(s, master, kept).items()
+        if fork.parent in has and replid not in has
+    }
+
+
+def with_complete_files(s: Situation, master: Master, kept: dict[str, int]) -> dict[str, int]:
+    """A file that is known to be complete has all of its replication ID, wherever its end was estimated."""
+    parents = (fork.parent for fork in _file_forks(s, master, kept).values())
+    return kept | {replid: NO_END for replid in parents if s.lineage(master).from_files.get(replid)}
+
+
+def _file_forks(s: Situation, master: Master, kept: dict[str, int]) -> dict[str, Fork]:
+    return {replid: one for replid, one in s.lineage(master).forks.items() if replid in kept and one.at != one.base}
+
+
 def diverged(
     s: Situation, master: Master, observed: ServerObservation, newest: str, kept: dict[str, int]
 ) -> dict[str, Holding]:
@@ -141,6 +162,7 @@ def diverged(
 class _Tail(Struct, frozen=True, kw_only=True):
     """The older holdings of one server, measured against the master's timeline."""
 
+    host: str
     holdings: dict[str, Holding]
     size: int | None
     """The bytes beyond the timeline; None if no holding has anything in common with it."""
@@ -200,16 +222,16 @@ def _measure(
     salvage, run_id, first = observed.salvage or SalvageResult(), observed.data_run_id, next(iter(old))
     final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == run_id)}
     is_placed = all(diverged_bytes(s, master, kept, [Point(replid, 0)]) is not None for replid in old)
-    forks = {replid: fork for replid in kept if (fork := s.lineage(master).forks.get(replid)) is not None}
-    estimated = {replid for replid, one in forks.items() if one.parent in old and one.at != one.base}
     is_complete = len(final) == len(old) and all(one.counted for one in old.values())
     is_same_process = all(one.run_id == run_id for one in old.values())
     marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
     ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
     points = [Point(replid, one.offset) for replid, one in old.items()]
+    estimated = estimated_forks(s, master, kept, points)
     size = _bytes_beyond(s.lineage(master).forks | s.lineage(master).proven_forks, kept, points)
     has_longer_file = size != diverged_bytes(s, master, kept, points)
     return _Tail(
+        host=observed.address.host,
         holdings=old,
         size=size,
         has_longer_file=has_longer_file,
@@ -261,13 +283,13 @@ def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why:
         since_ms=None if tail.mark is None else tail.mark.at_ms,
         until_ms=None if verdict == "unknown" else tail.until_ms,
         not_salvaged=salvage.problem,
-        where="" if salvage.path or salvage.problem else _where(s, pending, tail.has_restarted),
+        where="" if salvage.path or salvage.problem else _where(s, pending, tail),
     )
 
 
-def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
-    if is_down or has_restarted:
-        return ON_ITS_DISK if is_down else IN_ITS_FILES
+def _where(s: Situation, is_down: bool, tail: _Tail) -> str:
+    if is_down or tail.has_restarted:
+        return ON_ITS_DISK if is_down else IN_ITS_FILES.format(host=tail.host)
     return NO_SALVAGE if s.state.extras.salvage is None else OVERWRITTEN
 
 

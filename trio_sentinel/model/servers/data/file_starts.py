@@ -34,7 +34,7 @@ MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shut
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
-IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
+IN_FILES: Final = "nowhere, unless another server's file had them. Run trio-sentinel salvage on each host"
 
 
 def is_clean(start: FileStart | None) -> bool:

@@ -8,7 +8,7 @@ from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.records.ledger import NO_END, Point, ancestry
 from trio_sentinel.model.records.loss import SalvagePlan
 from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.data.divergence import diverged_bytes
+from trio_sentinel.model.servers.data.divergence import diverged_bytes, estimated_forks
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -46,6 +46,7 @@ def plan(s: Situation, master: Master, address: Address, to: Address) -> Salvage
         to=to,
         to_process=target.run_id,
         epochs=(epoch, master.leader_epoch),
+        is_fork_estimated=bool(estimated_forks(s, master, kept, [observed.data.point])),
     )
 
 
