@@ -19,6 +19,8 @@ from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monito
 from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.served import served_servers
 from tests.lab.harness.servers import DEFAULT, FLAVOURS
+from tests.unit.adapters.test_salvage_dir import directory, record, save
+from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.wire import documents, marker
 
@@ -345,7 +347,26 @@ def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, line
     (found,) = json.loads(command("salvage", lab.directory / "kept", "--json"))
     assert found["kind"] in (("tail", "files") if lines else ("files",))  # a tail needs a checkpoint before the fork
     assert any(b"order299" in one.read_bytes() for one in Path(found["path"]).rglob("*") if one.is_file())
-    assert report(lab, sentinel, master)["verdict"] in ("lost", "unknown")
+    loss = report(lab, sentinel, master)
+    assert loss["verdict"] in ("lost", "unknown")
+    assert "Run trio-sentinel salvage" in loss["where"]
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+def test_a_replay_with_once_can_be_interrupted_and_repeated(lab: Lab, flavour: Flavour) -> None:
+    server = lab.server(flavour)
+    path = save(directory(lab.directory / "kept"), record(), stream("INCR a,MULTI,INCR a,SELECT 2,INCR b,EXEC"))
+    data = command("salvage", path, "--pipe", "--once")
+    for cut in range(0, len(data), 7):
+        with socket.create_connection(server.address, timeout=30) as sock:
+            sock.sendall(data[:cut])
+            sock.shutdown(socket.SHUT_WR)
+            while sock.recv(65536):
+                pass
+    assert server.ask("DBSIZE") == 0
+    for _ in range(3):
+        replay(str(path), server, "--once")
+        assert server.ask("INCRBY", "a", "0") == 2
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)

@@ -16,6 +16,7 @@ import re
 import shutil
 import tempfile
 import time
+import zlib
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -30,7 +31,15 @@ from msgspec.structs import replace
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
-from trio_sentinel.wire.replication_stream import Count, Write, count, running_counts, writes_in, writes_in_log
+from trio_sentinel.wire.replication_stream import (
+    Count,
+    Write,
+    count,
+    leading_fragment,
+    running_counts,
+    writes_in,
+    writes_in_log,
+)
 
 RECORD: Final = "salvage.json"
 DRAFT: Final = ".unfinished-salvage-"
@@ -72,10 +81,28 @@ class Salvaged:
         """Open its commands."""
         return (self.path / FILE_NAMES[self.record.kind]).open("rb")
 
+    def fragment_bytes(self) -> int:
+        """How many of its first bytes cannot be read. The releases without a checksum began a stream exactly at an
+        estimated fork, even inside a command."""
+        if self.record.kind != "stream" or self.record.crc32 is not None:
+            return 0
+        with self.stream() as stream:
+            return leading_fragment(stream.read(CHUNK))
+
+    def is_modified(self) -> bool:
+        """Whether its commands are known to differ from those that were saved."""
+        if self.record.crc32 is None:
+            return False
+        crc32 = 0
+        with self.stream() as stream:
+            while data := stream.read(CHUNK):
+                crc32 = zlib.crc32(data, crc32)
+        return crc32 != self.record.crc32
+
     def writes(self) -> Iterator[Write]:
         """The writes among them. Raises ProtocolError too."""
         with self.stream() as stream:
-            yield from (writes_in_log if self.record.kind == "tail" else writes_in)(stream)
+            yield from writes_in_log(stream) if self.record.kind == "tail" else writes_in(stream, self.fragment_bytes())
 
     def count(self) -> Count:
         """How many those are. Raises ProtocolError too."""
@@ -83,7 +110,7 @@ class Salvaged:
             is_deletion = Counter(write.is_deletion for write in self.writes())
             return Count(is_deletion.total(), is_deletion[True])
         with self.stream() as stream:
-            return count(stream)
+            return count(stream, self.fragment_bytes())
 
 
 def salvages_in(directory: Path) -> list[Salvaged]:
@@ -171,7 +198,7 @@ class SalvageDirectory:
             return
         so_far = Count()
         with salvaged.stream() as stream:
-            for so_far in running_counts(stream):
+            for so_far in running_counts(stream, salvaged.fragment_bytes()):
                 yield so_far
         if not so_far.writes:
             shutil.rmtree(path, ignore_errors=True)
@@ -193,6 +220,8 @@ class Draft:
         self._directory.require_space(len(data))
         with open(self._path / name, "ab", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             file.write(data)
+        if name in (FILE_NAMES["stream"], FILE_NAMES["tail"]):
+            self._record = replace(self._record, crc32=zlib.crc32(data, self._record.crc32 or 0))
 
     def add(self, name: str, source: Path, *, is_immutable: bool) -> None:
         """Keep an existing file. A hard link is enough for one that is replaced and never modified."""
@@ -234,6 +263,11 @@ def _name(record: SalvageRecord, at: datetime) -> str:
     which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{at:%Y%m%dT%H%M%S.%f}"
     name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
     return f"{name}{'-precaution' if record.is_precaution else ''}-{record.kind}"
+
+
+def has_salvage_name(path: Path) -> bool:
+    """Whether it is named like a salvage. That can be seen even if it cannot be read."""
+    return path.name.endswith(("-stream", "-snapshot", "-files", "-tail"))
 
 
 def _size(directory: Path) -> int:

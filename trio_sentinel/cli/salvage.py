@@ -1,4 +1,4 @@
-"""``trio-sentinel salvage PATH``: list salvaged data, show it, or write it for ``redis-cli --pipe``."""
+"""``trio-sentinel salvage [PATH]``: list salvaged data, show it, or write it for ``redis-cli --pipe``."""
 
 from __future__ import annotations
 
@@ -13,37 +13,46 @@ from typing import Final
 
 import msgspec
 
-from trio_sentinel.adapters.extras_file import load_extras
-from trio_sentinel.adapters.salvage_dir import RECORD, Salvaged, salvages_in
+from trio_sentinel.adapters.salvage_dir import RECORD, Salvaged, has_salvage_name
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
-from trio_sentinel.errors import ConfigError, ProtocolError, StartupError
+from trio_sentinel.cli.salvage_search import Search
+from trio_sentinel.errors import ProtocolError
 from trio_sentinel.terminal import counted, print_error, printable
-from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay
+from trio_sentinel.wire.replication_stream import Write, encoded, only_once, quoted, replay
 
 ABOUT: Final = """\
 List the writes that were salvaged before servers were overwritten, show them,
 or write them for redis-cli --pipe. Reads files on this host, and sends nothing
 to any server."""
+BEFORE_A_REPLAY: Final = """\
+A replay overwrites or deletes newer values of the same keys, and cannot be
+undone: back up the master first. Without --once, an interrupted replay applies
+only some writes, and a repeated one applies INCR or LPUSH twice."""
 EPILOG: Final = f"""\
 Examples:
-  {NAME} salvage /etc/sentinel.conf
-  {NAME} salvage /var/lib/salvage/NAME --keys
-  {NAME} salvage /var/lib/salvage/NAME --pipe | redis-cli --pipe
+  {NAME} salvage
+  {NAME} salvage PATH --keys
+  {NAME} salvage PATH --pipe --once | redis-cli -h MASTER --pipe
 
-A replay overwrites newer values of the same keys. If the server has expired or
-evicted keys, choose with --deletions whether to repeat any deletion. The tail
-of an append-only file begins with writes that the master may have: choose with
---overlap whether to repeat them.
+{BEFORE_A_REPLAY}
 
-Exit status: 0 done; 1 not found, damaged, or refused.
+Exit status: 0 done; 1 not found, not readable, damaged, or refused.
 """
+ELSEWHERE: Final = """\
+Other hosts and containers have their own salvages. If a sentinel or a stopped
+serve uses another directory, give its sentinel.conf or that directory as PATH."""
+HAS_FLUSHES: Final = """\
+This salvage has {names}. A replay would erase or replace whole databases or
+all functions on the master, including everything that was written since.
+See --commands, and add --flushes skip or keep"""
+MODIFIED: Final = "its checksum is wrong, so writes may be missing or changed"
 MAY_BE_EXPIRY: Final = """\
 Expiry or eviction may have caused the deletions in this salvage, and a replay
 would then delete live keys. See --keys, and add --deletions skip or keep"""
 INCOMPLETE: Final = "Writes from before its beginning may be lost too, and were not salvaged"
 MAY_OVERLAP: Final = """\
-This is the tail of an append-only file, and {overlap}.
+This salvage may begin before the first lost write: {overlap}.
 See --commands, and add --overlap skip or keep. The first may omit lost writes,
 and the second may apply writes twice"""
 HOW_TO_LOAD: Final = """\
@@ -63,18 +72,22 @@ def make_parser() -> access.Parser:
     """The options of ``salvage``."""
     parser = access.make_parser("salvage", ABOUT, epilog=EPILOG)
     parser.refused = 1
-    about = "one salvage; or the salvage directory, sentinel.conf or sentinel.toml to list all"
-    parser.add_argument("path", metavar="PATH", help=about)
+    about = "one salvage, or a directory of them. Without it, or with a sentinel's configuration, list all on this host"
+    parser.add_argument("path", metavar="PATH", nargs="?", help=about)
     what = parser.add_mutually_exclusive_group()
     what.add_argument("--keys", action="store_true", help="each key, with its database and its number of writes")
     what.add_argument("--commands", action="store_true", help="each command, quoted as redis-cli reads it")
     what.add_argument("--pipe", action="store_true", help="the commands in RESP, for redis-cli --pipe")
     what.add_argument("--json", action="store_true", help="the list as JSON")
+    about = "replay in one transaction, which leaves a key in database 0, and does nothing if that key exists"
+    parser.add_argument("--once", action="store_true", help=about)
     parser.add_argument("--db", metavar="N", type=int, help="the database of the writes before the first SELECT")
     about = "keep or skip DEL, UNLINK and HDEL, which include expiry and eviction"
     parser.add_argument("--deletions", choices=("keep", "skip"), help=about)
-    about = "keep or skip the first writes of a tail, which the master may have. Some of them may be lost too"
+    about = "keep or skip the first writes, which the master may have. Some of them may be lost too"
     parser.add_argument("--overlap", choices=("keep", "skip"), help=about)
+    about = "keep or skip FLUSHALL, FLUSHDB, SWAPDB and FUNCTION FLUSH"
+    parser.add_argument("--flushes", choices=("keep", "skip"), help=about)
     return parser
 
 
@@ -84,56 +97,90 @@ def salvage(words: Sequence[str]) -> int:
     given = parser.parse_args(words)
     if given.db is not None and given.db < 0:
         parser.error("--db must be 0 or more")
+    if given.once and not given.pipe:
+        parser.error("--once needs --pipe")
     try:
-        _run(Path(given.path).absolute(), given)
+        _run(None if given.path is None else Path(given.path).absolute(), given)
     except BrokenPipeError:
         raise
     except OSError as error:
         print_error(printable(f"{error.filename or given.path}: {error.strerror}"))
     except ProtocolError as error:
         print_error(printable(f"{given.path} is damaged: {error.text}"))
-    except (_Unusable, ConfigError, StartupError) as error:
+    except _Unusable as error:
         print_error("\n".join(map(printable, str(error).split("\n"))))
     else:
         return 0
     return 1
 
 
-def _run(path: Path, given: argparse.Namespace) -> None:
-    one = Salvaged.read(path)
+def _run(path: Path | None, given: argparse.Namespace) -> None:
+    one = None if path is None else Salvaged.read(path)
     if given.keys or given.commands or given.pipe:
         if one is None:
-            raise _Unusable(
-                f"{path} has no valid {RECORD}. Specify one salvage; without options, this command lists them"
-            )
+            problem = "PATH is missing" if path is None else f"{path} has no valid {RECORD}"
+            raise _Unusable(f"{problem}. Specify one salvage; without options, this command lists them")
         _export(one, given)
         return
-    found = _all(path) if one is None else [one]
+    search = _search(path) if one is None else Search(found=[one])
     if given.json:
-        print(msgspec.json.format(msgspec.json.encode([_document(each) for each in found])).decode())
-        return
-    lines = [line for each in found for line in _described(each)] or ["Nothing was salvaged."]
-    if one is not None and not one.has_commands:
-        lines += _how_to_load(one).split("\n")
-    elif found:
-        lines.append(f"To see one: {NAME} salvage PATH [--keys | --commands | --pipe]")
-    print(*map(printable, lines), sep="\n")
+        print(msgspec.json.format(msgspec.json.encode([_document(each) for each in search.found])).decode(), flush=True)
+    else:
+        lines = [line for each in search.found for line in _described(each)]
+        lines += _summary(search, path) if one is None else _how_to_use(one).split("\n")
+        print(*map(printable, lines), sep="\n", flush=True)
+    if search.problems:
+        raise _Unusable("\n".join(dict.fromkeys(search.problems)))
 
 
-def _all(path: Path) -> list[Salvaged]:
-    if path.is_dir():
-        return salvages_in(path)
-    path.stat()
-    settings = (load_extras(None, str(path)) if path.suffix == ".toml" else load_extras(str(path))).salvage
-    if settings is None:
-        raise _Unusable('Salvage is not enabled: sentinel.toml has no [salvage] with dir = "..."')
-    return salvages_in(Path(settings.dir)) if Path(settings.dir).exists() else []
+def _search(path: Path | None) -> Search:
+    search, is_enabled = Search(), True
+    if path is not None and path.is_dir():
+        search.add_directory(path)
+        if (path / RECORD).exists() or (has_salvage_name(path) and not search.found):
+            raise _Unusable(f"{path} has no valid {RECORD}")
+        return search
+    if path is not None:
+        path.stat()
+        is_enabled = search.add_sentinel(path)
+    search.add_host()
+    if not (is_enabled or search.found):
+        search.problems.append('Salvage is not enabled: sentinel.toml has no [salvage] with dir = "..."')
+    return search
+
+
+def _summary(search: Search, path: Path | None) -> Iterator[str]:
+    if search.problems:
+        yield "The list may be incomplete. Looked in:"
+    else:
+        yield "Looked in:" if search.found else "Nothing was salvaged to:"
+    yield from (f"  {directory}" for directory in search.directories)
+    yield from [f"To list all on this host: {NAME} salvage"] if search.directories == [path] else ELSEWHERE.split("\n")
+    if search.found:
+        yield f"To see one: {NAME} salvage PATH [--keys | --commands]"
+
+
+def _how_to_use(one: Salvaged) -> str:
+    if not one.has_commands:
+        return _how_to_load(one)
+    return (
+        f"To see it:    {NAME} salvage PATH [--keys | --commands]\n"
+        f"To replay it: {NAME} salvage PATH --pipe --once | redis-cli -h MASTER --pipe\n"
+        f"That was done if the master has the key {_replay_key(one)}\n\n{BEFORE_A_REPLAY}"
+    )
+
+
+def _replay_key(one: Salvaged) -> str:
+    """The same for a copy of the salvage, and for the same stream at another sentinel."""
+    record = one.record
+    which = f"{record.replid}:{record.offset}" if record.replid else f"{record.server}:{record.at:%Y%m%dT%H%M%S.%f}"
+    return f"__trio_sentinel__:replayed:{which}"
 
 
 def _count(one: Salvaged) -> int | None:
     """None for a whole dataset or a damaged stream."""
     try:
-        return one.count().writes if one.has_commands else None
+        return one.count().writes if one.has_commands and not one.is_modified() else None
     except (ProtocolError, FileNotFoundError):
         return None
 
@@ -151,6 +198,10 @@ def _described(one: Salvaged) -> Iterator[str]:
     yield f"  {one.path}"
     if record.kind == "tail" and count is not None:
         yield f"  Only the tail of the append-only file; {_overlap_text(_overlap(one), count)}."
+    elif count is not None and _is_estimated(one):
+        yield "  Its beginning is an estimate: the master may have all of it, or lack earlier writes too."
+        if size := one.fragment_bytes():
+            yield f"  It begins inside a command, so it is read from byte {size:,}."
     elif record.is_precaution:
         yield "  A precaution: the master may have all of it."
     if record.is_partial:
@@ -158,9 +209,13 @@ def _described(one: Salvaged) -> Iterator[str]:
     yield ""
 
 
+def _is_estimated(one: Salvaged) -> bool:
+    return one.record.is_fork_estimated or one.fragment_bytes() > 0
+
+
 def _overlap(one: Salvaged) -> int:
     """How many of its first writes the master may have. A transaction is not split."""
-    if one.record.kind != "tail":
+    if one.record.kind != "tail" and not _is_estimated(one):
         return 0
     left, count = one.record.overlap_bytes, 0
     for _, together in groupby(one.writes(), lambda write: write.transaction):
@@ -194,6 +249,10 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
         raise _Unusable(_how_to_load(one))
     if given.pipe and sys.stdout.isatty():
         raise _Unusable("--pipe writes binary data: redirect it, or use --commands")
+    if one.is_modified():
+        if given.pipe:
+            raise ProtocolError(MODIFIED)
+        print(f"This salvage is damaged: {MODIFIED}", file=sys.stderr)
     database, databases = given.db, one.record.databases
     is_placed = len(databases) == 1 if one.record.kind == "tail" else len(databases) <= 1 and not one.record.is_partial
     if database is None and is_placed:
@@ -206,11 +265,16 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
         had = f" The server had keys in {', '.join(map(str, databases))}:" if databases else ""
         text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
         raise _Unusable(f"{text}.{had} {'see' if had else 'See'} --keys, and choose one with --db N")
-    if given.pipe and (choices := list(_missing_choices(one, given))):
-        raise _Unusable("\n".join(choices))
+    if choices := "\n".join(_missing_choices(one, given)):
+        if given.pipe:
+            raise _Unusable(choices)
+        print(choices, file=sys.stderr)  # redis-cli can replay this output too
     if one.record.is_partial:
         print(INCOMPLETE, file=sys.stderr)
-    for command in replay(_chosen(one, given), database or 0):
+    commands = replay(_chosen(one, given), database or 0)
+    if given.once and any(_chosen(one, given)):  # an empty replay must not prevent one with other options
+        commands = only_once(commands, _replay_key(one).encode())
+    for command in commands:
         if given.pipe:
             sys.stdout.buffer.write(encoded(command))
         else:
@@ -222,6 +286,9 @@ def _missing_choices(one: Salvaged, given: argparse.Namespace) -> Iterator[str]:
         yield MAY_OVERLAP.format(overlap=_overlap_text(overlap, one.count().writes))
     if given.deletions is None and _may_replay_expiry(one):
         yield MAY_BE_EXPIRY
+    flushes = (write.words[0].upper().decode() for write in _chosen(one, given) if write.is_flush)
+    if given.flushes is None and (names := sorted(set(flushes))):
+        yield HAS_FLUSHES.format(names=", ".join(names))
 
 
 def _may_replay_expiry(one: Salvaged) -> bool:
@@ -234,7 +301,8 @@ def _may_replay_expiry(one: Salvaged) -> bool:
 
 def _chosen(one: Salvaged, given: argparse.Namespace) -> Iterator[Write]:
     writes = islice(one.writes(), _overlap(one) if given.overlap == "skip" else 0, None)
-    return (write for write in writes if not (given.deletions == "skip" and write.is_deletion))
+    kept = (write for write in writes if not (given.flushes == "skip" and write.is_flush))
+    return (write for write in kept if not (given.deletions == "skip" and write.is_deletion))
 
 
 def _print_keys(writes: Iterator[Write], first_database: int | None) -> None:

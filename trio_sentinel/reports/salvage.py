@@ -37,3 +37,7 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     """Whether lost writes from before its beginning may be missing."""
     overlap_bytes: int | None = None
     """Of a tail: the master has at most this many bytes of its first writes; None if it may have all."""
+    is_fork_estimated: bool = False
+    """Whether `fork_offset` is an estimate, so that the master may have any number of the first writes."""
+    crc32: int | None = None
+    """Of the file with the commands. Releases up to 0.3.0 wrote none."""

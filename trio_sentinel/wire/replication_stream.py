@@ -72,6 +72,14 @@ class Write(NamedTuple):
         return _KINDS.get(self.words[0].upper()) == "deletion"
 
     @property
+    def is_flush(self) -> bool:
+        """Whether it erases or replaces data that it does not name: a whole database, or all functions."""
+        name = self.words[0].upper()
+        if name == b"FUNCTION":
+            return b"FLUSH" in map(bytes.upper, self.words[1::2])  # also the policy of FUNCTION RESTORE
+        return name in (b"FLUSHALL", b"FLUSHDB", b"SWAPDB")
+
+    @property
     def keys(self) -> Words:
         """The keys that it names. For the command of a module, this assumes the first argument."""
         name, words = self.words[0].upper(), self.words
@@ -87,12 +95,12 @@ class Count(NamedTuple):
     deletions: int = 0
 
 
-def running_counts(stream: BinaryIO) -> Iterator[Count]:
+def running_counts(stream: BinaryIO, start: int = 0) -> Iterator[Count]:
     """Count in constant memory and in short steps. The last count is that of the whole stream, without a transaction
     that does not end. Raises ProtocolError for a damaged word; only `writes_in` notices a missing one."""
     writes = deletions = 0
     before_transaction: Count | None = None
-    stream.seek(0)
+    stream.seek(start)
     while stream.read(1):
         step_end = stream.seek(-1, SEEK_CUR) + STEP_BYTES
         for kind in map(_kind_of_head, chain.from_iterable(_heads(stream, step_end))):
@@ -107,15 +115,15 @@ def running_counts(stream: BinaryIO) -> Iterator[Count]:
         yield Count(writes, deletions) if before_transaction is None else before_transaction
 
 
-def count(stream: BinaryIO) -> Count:
+def count(stream: BinaryIO, start: int = 0) -> Count:
     """The last of the `running_counts`, which never decrease."""
-    return max(running_counts(stream), default=Count())
+    return max(running_counts(stream, start), default=Count())
 
 
-def writes_in(stream: BinaryIO) -> Iterator[Write]:
+def writes_in(stream: BinaryIO, start: int = 0) -> Iterator[Write]:
     """The writes that `count` counts, one in memory at a time. Raises ProtocolError for damage."""
-    total = count(stream).writes
-    stream.seek(0)
+    total = count(stream, start).writes
+    stream.seek(start)
     database, transaction, is_open = None, 0, False
     while total:
         words = tuple([_word(stream) for _ in range(_number(stream, _ARRAY, "expected a command"))])
@@ -171,6 +179,11 @@ def first_command(data: bytes) -> int | None:
             return _outside_transaction(data, found.start())
         at = max(damaged_at, found.end())
     return None
+
+
+def leading_fragment(data: bytes) -> int:
+    """How many bytes precede the `first_command`; 0 if `data` begins like a command, so that later damage shows."""
+    return 0 if _ARRAY.match(data) else first_command(data) or 0
 
 
 def _outside_transaction(data: bytes, at: int) -> int:
@@ -291,6 +304,18 @@ def replay(writes: Iterable[Write], first_database: int) -> Iterator[Words]:
             yield write.words
         if len(first) > 1:
             yield (b"EXEC",)
+
+
+def only_once(commands: Iterable[Words], key: bytes) -> Iterator[Words]:
+    """A `replay` as one transaction that sets `key` in database 0, and does nothing if that key exists.
+
+    A pipe cannot read replies, so the server decides: SET XX touches only an existing key, and WATCH then cancels the
+    transaction. The key is replicated with the writes, so a failover keeps or loses both."""
+    select, mark = (b"SELECT", b"0"), (b"SET", key, b"1")
+    yield from (select, (b"WATCH", key), (*mark, b"XX"), (b"MULTI",))
+    yield mark  # a server that has just refused SET XX refuses this too, and aborts the transaction
+    yield from (one for one in commands if one not in ((b"MULTI",), (b"EXEC",)))
+    yield from (select, mark, (b"EXEC",))  # a flush may have removed the key
 
 
 def encoded(words: Words) -> bytes:

@@ -10,11 +10,18 @@ from msgspec.structs import replace
 
 from tests.unit.adapters.test_salvage_dir import directory, record, save
 from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.cli import salvage_search
 from trio_sentinel.cli.salvage import salvage
 from trio_sentinel.wire.replication_stream import encoded
 
 STREAM = stream("SET a 1,SELECT 0,PUBLISH hello x,SELECT 2,INCR b,INCR b") + encoded((b"DEL", b"\x1b[2J\xff"))
 Capture = pytest.CaptureFixture[bytes]
+
+
+@pytest.fixture(autouse=True)
+def own_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("ETC", "SENTINEL_STATE", "SERVER_STATE", "CHART_VOLUME", "PROCESSES"):
+        monkeypatch.setattr(salvage_search, name, f"{tmp_path}{getattr(salvage_search, name)}")
 
 
 def run(capture: Capture, *words: object) -> tuple[int, str]:
@@ -27,7 +34,8 @@ def test_the_list_is_found_by_the_configuration(tmp_path: Path, capsysbinary: Ca
     conf.touch()
     assert "not enabled" in run(capsysbinary, conf)[1]
     conf.with_suffix(".toml").write_text('[salvage]\ndir = "kept"')
-    assert run(capsysbinary, conf) == (0, "Nothing was salvaged.\n")
+    status, text = run(capsysbinary, conf)
+    assert status == 0 and text.startswith(f"Nothing was salvaged to:\n  {tmp_path}/kept\n")
     path = save(directory(tmp_path / "kept"), record(master="m\x1b"), STREAM)
     _, text = run(capsysbinary, conf.with_suffix(".toml"))
     assert f"m\\x1b  [::1]:6379  4 commands, {len(STREAM)} bytes\n  {path}\n" in text
@@ -76,10 +84,78 @@ def test_nothing_of_a_damaged_stream_is_written(tmp_path: Path, capsysbinary: Ca
     assert "a damaged stream" in run(capsysbinary, tmp_path)[1]
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a fork that is estimated from a file can lie inside a command")
-def test_a_stream_that_begins_inside_a_command_is_read_from_the_next(tmp_path: Path, capsysbinary: Capture) -> None:
-    path = save(directory(tmp_path), record(), stream("REPLCONF GETACK *")[4:] + STREAM)
+@pytest.mark.parametrize("cut", range(1, len(stream("REPLCONF GETACK *"))))
+def test_an_old_stream_that_begins_inside_a_command_is_read_from_the_next(tmp_path, capsysbinary, cut: int) -> None:
+    path = save(directory(tmp_path), record(), stream("REPLCONF GETACK *")[cut:] + STREAM)
+    (path / "salvage.json").write_text((path / "salvage.json").read_text().replace("crc32", "absent"))
     assert "SET a 1" in run(capsysbinary, path, "--commands")[1]
+    assert "begins inside a command" in run(capsysbinary, path)[1]
+    assert run(capsysbinary, path, "--pipe")[0] == 1
+
+
+def test_a_stream_from_an_estimated_fork_is_replayed_only_on_request(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), replace(record(), is_fork_estimated=True), stream("INCR a"))
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "the master may have all of it" in text
+    assert run(capsysbinary, path, "--pipe", "--overlap", "keep") == (0, stream("SELECT 0,INCR a").decode())
+    assert run(capsysbinary, path, "--pipe", "--overlap", "skip", "--once") == (0, "")
+
+
+@pytest.mark.parametrize("left", ["SET a 1", "SET a 1,SET b 3"])
+def test_damage_that_leaves_valid_commands_is_noticed(tmp_path: Path, capsysbinary: Capture, left: str) -> None:
+    path = save(directory(tmp_path), record(), stream("SET a 1,SET b 2"))
+    (path / "stream.resp").write_bytes(stream(left))
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "checksum" in text and "SET" not in text
+    text = run(capsysbinary, path, "--commands")[1]
+    assert "checksum" in text and "SET a 1" in text
+
+
+@pytest.mark.parametrize("flush", ["flushall", "FLUSHDB ASYNC", "SWAPDB 0 1", "FUNCTION flush"])
+def test_a_flush_is_replayed_only_on_request(tmp_path: Path, capsysbinary: Capture, flush: str) -> None:
+    path = save(directory(tmp_path), record(), stream(f"{flush},INCR a"))
+    status, text = run(capsysbinary, path, "--pipe", "--deletions", "skip")
+    assert status == 1 and "would erase" in text and "INCR" not in text
+    assert "would erase" in run(capsysbinary, path, "--commands")[1]
+    assert run(capsysbinary, path, "--pipe", "--flushes", "skip") == (0, stream("SELECT 0,INCR a").decode())
+    assert run(capsysbinary, path, "--pipe", "--flushes", "keep") == (0, stream(f"SELECT 0,{flush},INCR a").decode())
+
+
+def test_every_salvage_of_the_host_is_listed_once(tmp_path: Path, capsysbinary: Capture) -> None:
+    homes = ["var/lib/trio-sentinel", "var/lib/trio-sentinel-server/a", "var/lib/trio-sentinel-server/b", "data"]
+    homes += ["etc/trio-sentinel", "absolute", "relative"]
+    paths = [str(save(directory(tmp_path / home / "salvage"), record(), STREAM)) for home in homes]
+    (tmp_path / "etc/trio-sentinel/sentinel.toml").write_text('[salvage]\ndir = "salvage"')
+    for pid, value in enumerate([f"\0{tmp_path}/absolute/salvage", "=relative/salvage", "=data/salvage"]):
+        (process := tmp_path / f"proc/{pid}").mkdir(parents=True)
+        (process / "cwd").symlink_to(tmp_path)
+        (process / "cmdline").write_text(f"trio-sentinel\0serve\0m\0--salvage-dir{value}\0--\0redis-server\0")
+    (conf := tmp_path / "sentinel.conf").touch()
+    for words in ([], [conf]):
+        assert sorted(one["path"] for one in json.loads(run(capsysbinary, *words, "--json")[1])) == sorted(paths)
+
+
+@pytest.mark.parametrize("level", [0, 2])
+def test_an_unreadable_directory_is_named(tmp_path, capsysbinary, monkeypatch, level: int) -> None:
+    closed = save(directory(tmp_path / "var/lib/trio-sentinel-server/a/salvage"), record(), STREAM).parents[level]
+
+    def iterdir(path: Path, original=Path.iterdir):  # file modes do not stop root
+        if path == closed:
+            raise PermissionError(13, "Permission denied")
+        return original(path)
+
+    monkeypatch.setattr(Path, "iterdir", iterdir)
+    status, text = run(capsysbinary)
+    assert status == 1 and f"Cannot read {closed}: " in text and "Nothing" not in text
+    assert str(save(directory(tmp_path / "data/salvage"), record(), STREAM)) in run(capsysbinary)[1]
+
+
+def test_a_salvage_with_a_damaged_record_is_named(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(), STREAM)
+    (path / "salvage.json").write_text("{")
+    for given in (tmp_path, path):
+        status, text = run(capsysbinary, given)
+        assert status == 1 and f"{path} has no valid" in text and "Nothing" not in text
 
 
 def test_a_snapshot_comes_with_instructions(tmp_path: Path, capsysbinary: Capture) -> None:

@@ -189,6 +189,7 @@ class Salvaging:
                 databases=databases,
                 removed_keys=reading.removed_keys,
                 is_precaution=fork is None,
+                is_fork_estimated=self.plan.is_fork_estimated,
             )
             await self._copy_most(server, record, fork, reading, text)
             self._report(self._result)  # while we still count as a reader, so that it has not been demoted yet
@@ -268,14 +269,14 @@ class Salvaging:
         else:
             raise self._refusal(answer.removeprefix(b"-"), "PSYNC", "psync")
         draft = await self._in_thread(self.store.begin, record, size)
-        is_aligned, copied = not record.is_partial, size
+        is_aligned, copied = record.kind == "snapshot" or not (record.is_partial or record.is_fork_estimated), size
         try:
             while size:
                 while len(unread) < min(size, BATCH_BYTES):
                     unread += await server.receive_bytes()
                 batch = bytes(unread[:size])
                 size -= len(batch)
-                if not is_aligned:  # the backlog begins inside a command
+                if not is_aligned:  # the start of the backlog, like an estimate, can be inside a command
                     at = await self._in_thread(first_command, batch)
                     batch, is_aligned = (b"", False) if at is None else (batch[at:], True)
                 await self._in_thread(draft.write, FILE_NAMES[record.kind], batch)

@@ -10,6 +10,8 @@ from typing import Any
 
 import pytest
 import trio
+from attrs import evolve
+from msgspec.structs import replace
 from trio.testing import MockClock
 
 from tests.unit.adapters.test_salvage_dir import directory
@@ -297,3 +299,16 @@ async def test_the_end_of_the_backlog_replaces_only_a_snapshot_that_has_failed(
         kept.record.is_partial == ("the first 5 bytes" in result.problem) == bool(result.problem) == (kind == "stream")
     )
     assert kind == "snapshot" or kept.count().writes == 1
+
+
+@pytest.mark.parametrize(
+    ("answer", "name", "kept"),
+    [
+        (b"+CONTINUE\r\n" + LOST[14:] + stream("PING"), "stream.resp", stream("PING,DEL b,PING")),
+        (b"+FULLRESYNC A 1\r\n$5\r\nREDIS", "dump.rdb", b"REDIS"),
+    ],
+)
+async def test_only_a_stream_is_aligned_after_an_estimated_fork(server, autojump_clock, answer, name, kept) -> None:
+    server.psync = [answer]
+    await evolve(server.salvaging, plan=replace(server.salvaging.plan, is_fork_estimated=True)).run()
+    assert await trio.Path(server.heard[0].result.path, name).read_bytes() == kept
