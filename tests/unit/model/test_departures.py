@@ -251,8 +251,21 @@ def test_people_are_told_who_will_be_forgotten() -> None:
     replace_sentinels(kit)
     keep_talking(kit, 10 * MINUTE_MS, P3, P4)
     found = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
-    assert "10.0.0.4:6379 has replaced it, so it is forgotten in 4" in found.replicas[R2].refused[0].text
-    assert f"{peer_address(P3)} has replaced it, so it is forgotten in " in found.sentinels[P1][0].text
+    assert "10.0.0.4:6379 seems to have replaced it, so it is forgotten in 4" in found.replicas[R2].refused[0].text
+    assert f"{peer_address(P3)} seems to have replaced it, so it is forgotten in " in found.sentinels[P1][0].text
+    assert found.replicas[R2].refused[0].hint and found.sentinels[P1][0].hint, "they may only be broken"
+
+
+@pytest.mark.parametrize(("hosts", "quorum", "is_replaced"), [(3, 2, False), (4, 3, False), (4, 2, True)])
+def test_a_host_that_completes_the_deployment_replaces_none(hosts: int, quorum: int, is_replaced: bool) -> None:
+    kit = given(peers=hosts - 2, replicas=hosts - 2, quorum=quorum)
+    wait(kit, 5 * MINUTE_MS)
+    replica_comes(kit, R3)
+    sentinel_comes(kit, P3)
+    wait(kit, 5 * MINUTE_MS)
+    replica_goes(kit, R1)
+    sentinel_goes(kit, P1)
+    assert len(keep_talking(kit, HOUR_MS + 5 * MINUTE_MS, P3)) == (2 if is_replaced else 0)
 
 
 def test_a_replica_that_was_there_from_the_start_does_not_replace_the_first_master() -> None:

@@ -90,6 +90,7 @@ def _of_place(s: Situation, master: Master, address: Address, on_loopback: Code)
 
 
 def _until_forgotten(reason: Reason, s: Situation, successor: Address, at_ms: Millis) -> Reason:
+    """The hint stays, because a host that was added looks the same as a replacement."""
     note = Note.FORGOTTEN_LATER if at_ms > s.now_ms else Note.FORGOTTEN_SOON
     return noted(reason, note, successor=shown(s.state, successor), left=length(at_ms - s.now_ms))
 
@@ -112,10 +113,10 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
     if refused is not None:
         if s.server(master, address).refuses_login or not s.state.ip(address.host):
             refused = replace(refused, hint="")  # the login or the DNS lookup has the right one
+        if refused.code in UNANSWERED and refused.hint and "error" not in refused.fields:
+            refused = with_step(refused, bring_back(s, master, [address]))
         if replica.s_down and address in leaving:
             refused = _until_forgotten(refused, s, *leaving[address])
-        elif refused.code in UNANSWERED and refused.hint and "error" not in refused.fields:
-            refused = with_step(refused, bring_back(s, master, [address]))
         more = [one for one in causes if one != refused and (refused.code, one.code) != SAME_CAUSE]
         return ReplicaOutlook(
             refused=(_with_cause(s, master, refused, differences), *more),
@@ -180,16 +181,15 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
         yield because(Code.SENTINEL_UNPROVEN)
     elif peer.s_down:
         reason = because(Code.SENTINEL_DOWN, silent=length(s.now_ms - observed.last_ok_at_ms))
-        if peer.run_id in leaving:
-            yield _until_forgotten(with_error(reason, observed.ping_error), s, *leaving[peer.run_id])
-        elif not s.state.ip(peer.address.host):
-            yield replace(reason, hint="")  # the DNS lookup has the right one
+        if not s.state.ip(peer.address.host):
+            reason = replace(reason, hint="")  # the DNS lookup has the right one
         elif observed.ping_error:
-            yield with_error(reason, observed.ping_error)
+            reason = with_error(reason, observed.ping_error)
         elif advice.is_heard(s, master, peer.run_id):
-            yield noted(reason, Note.HELLOS_COME)
+            reason = noted(reason, Note.HELLOS_COME)
         else:
-            yield advice.forget(reason, s, master, peer.run_id, found)
+            reason = advice.forget(reason, s, master, peer.run_id, found)
+        yield _until_forgotten(reason, s, *leaving[peer.run_id]) if peer.run_id in leaving else reason
     elif not observed.command.open:
         yield because(Code.UNCONNECTED)
     if len(observed.moved_at_ms) == MOVES_KEPT and s.now_ms - observed.moved_at_ms[0] < RECENT_MS:

@@ -898,8 +898,8 @@ class Note(enum.Enum):
     WITH_ERROR = ("{text}. It answers with an error: {error}",)
     COUNTS_AS_DOWN = ("{text}. It is marked as down",)
     DOWN_SOON = ("{text}. It will be marked as down after {limit}",)
-    FORGOTTEN_LATER = ("{text}. {successor} has replaced it, so it is forgotten in {left}", "")
-    FORGOTTEN_SOON = ("{text}. {successor} has replaced it, so it is forgotten soon", "")
+    FORGOTTEN_LATER = ("{text}. {successor} seems to have replaced it, so it is forgotten in {left}",)
+    FORGOTTEN_SOON = ("{text}. {successor} seems to have replaced it, so it is forgotten soon",)
     HELLOS_COME = ("{text}, but its hello messages still arrive", _THEY_RUN)
     FORGET = ("{text}", "{hint}. If it is permanently lost: trio-sentinel forget {master} {id}")
 
