@@ -484,3 +484,19 @@ def test_a_replica_that_replicates_from_another_replica_is_named_as_the_cause() 
     assert not heard.has(fx.PauseWriters)
     plan = plan_of(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, R2)
     assert [one.code for one in plan.reasons] == ["follows-another"]
+
+
+@pytest.mark.parametrize("late", [R1, MASTER], ids=["the new master", "the old master"])
+@pytest.mark.parametrize("is_outdated", [True, False])
+def test_a_role_that_was_in_flight_during_the_last_switchover_is_read_again(late: Address, is_outdated: bool) -> None:
+    kit = ready()
+    before = kit.servers[late].info
+    after = {MASTER: replica_info(R1), R1: master_info(), R2: replica_info(R1)}
+    for address, reading in after.items():
+        kit.servers[address].info = before if address == late else reading
+    kit.hello(P1, epoch=1, config_epoch=1, master=R1)
+    kit.wait(50)
+    kit.servers[late].info = after[late] if is_outdated else before
+    heard = order(kit, MASTER)
+    heard.effects += kit.wait(1200).effects
+    assert (heard.has(fx.HandOver), heard.has(fx.Answer)) == (is_outdated, not is_outdated)

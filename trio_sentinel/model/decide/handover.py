@@ -49,7 +49,7 @@ def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPr
     left_ms = ends_ms(s, master, failover) - s.now_ms
     observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up
     is_replica = master.role is not Role.MASTER and phase.demoted_at_ms is None
-    if master.o_down or (is_replica and not _may_be_restored(s, master, failover)):
+    if master.o_down or (is_replica and not _may_be_outdated(s, master, failover)):
         yield abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
     elif left_ms < HANDOVER_MIN_MS:
         why = _why_not_pause(s, master, phase.candidate) if _is_careful(failover) else ""
@@ -185,10 +185,10 @@ def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> boo
     return candidate.info_at_ms >= phase.paused_at_ms and candidate.repl_offset >= written
 
 
-def _may_be_restored(s: Situation, master: Master, failover: Failover) -> bool:
-    """Whether the master's last INFO predates a retry. The attempt before made it a replica, then the master again."""
-    is_retry = failover.order is not None and failover.order.attempt > 1
-    return is_retry and (s.server(master).info_at_ms or 0) < failover.phase_since_ms
+def _may_be_outdated(s: Situation, master: Master, failover: Failover) -> bool:
+    """Whether the master's role is from an INFO that was requested before this step of a switchover. The previous
+    switchover or attempt may have made it the master since, even if the reply was read after that."""
+    return failover.order is not None and s.server(master).info_asked_at_ms < failover.phase_since_ms
 
 
 def _knows_failover(s: Situation, master: Master) -> bool:

@@ -122,8 +122,12 @@ class Ranking(Struct, frozen=True):
 
 def is_ready_soon(s: Situation, master: Master, address: Address, reason: Reason) -> bool:
     """Whether a replica is refused only because its next INFO or connection has not come yet. After a change of master
-    the last INFO does not count, and servers that got another master have closed all connections."""
-    reconnects = reason.code == Code.UNCONNECTED.value and is_connected_soon(s, s.server(master, address))
+    the last INFO does not count, and servers that got another master have closed all connections. The first
+    reply after the change may have been in flight, and still have the old role."""
+    observed = s.server(master, address)
+    if reason.code == Code.SAYS_MASTER.value:
+        return observed.info_asked_at_ms <= s.observations.masters[master.name].followed_at_ms
+    reconnects = reason.code == Code.UNCONNECTED.value and is_connected_soon(s, observed)
     return reconnects or reason.code == Code.INFO_TOO_OLD.value
 
 
