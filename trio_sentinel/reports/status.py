@@ -262,7 +262,7 @@ def strangers_of(observations: Observations) -> tuple[StrangerReport, ...]:
     return tuple(
         StrangerReport(id=one.run_id, address=str(one.address), master=one.master)
         for one in observations.strangers.values()
-        if one.run_id not in proven
+        if one.run_id not in proven and not one.is_foreign
     )
 
 

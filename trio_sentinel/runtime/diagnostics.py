@@ -30,6 +30,7 @@ from trio_sentinel.model.observe.on_input import MAX_STRANGERS
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.reasons.reason import hint_about
+from trio_sentinel.model.servers.imports import is_copied_hello
 from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Channel, InfoReading, Level, LinkId, Millis, PeerLink, Subject, is_ip
@@ -108,6 +109,8 @@ class Diagnostics:
         if state.peer_rules.required and self._is_new_unauthenticated_peer(heard):
             where = Address(hello.host, hello.port)
             text = f"Ignoring unauthenticated peer {where}, which claims to be a sentinel of {hello.master}"
+            if is_copied_hello(state, heard):
+                text += f" at {hello.named}. That is outside this deployment, as is expected during an import"
             self._log(Level.WARNING, text)
             return
         if not (state.settings.resolve_hostnames or is_ip(hello.host)) and hello.master in state.masters:

@@ -10,7 +10,8 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.peers.trust import EPOCH_STEP, HIGH_EPOCH
 from trio_sentinel.model.settings import PeerRules
-from trio_sentinel.model.values import MAX_EPOCH, Address, PeerLink, Proof, RunId
+from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, PeerLink, Proof, RunId, ServerLink
+from trio_sentinel.reports.status import strangers_of
 
 REQUIRED = PeerRules(proves=True, required=True)
 STRANGER = RunId("f" * 40)
@@ -179,3 +180,20 @@ def test_the_winner_of_an_election_in_which_i_voted_is_believed_when_only_the_se
     assert kit.vote_asked(P1, 5, sender=P1).has(e.VoteCast)
     told = kit.hello(P1, epoch=5, config_epoch=5, master=R1, proof=Proof.SIGNED)
     assert told.one(e.MasterSwitched).new == R1
+
+
+def test_a_sentinel_whose_hellos_came_with_imported_data_is_not_said_to_lack_the_secret() -> None:
+    kit = given(peer_rules=REQUIRED)
+    for named, is_shown in ((Address("10.9.9.1", 6379), False), (R1, True)):
+        hello = Hello(
+            host="10.9.9.9",
+            port=26379,
+            run_id=STRANGER,
+            current_epoch=7,
+            master=NAME,
+            master_host=named.host,
+            master_port=named.port,
+            config_epoch=7,
+        )
+        assert not kit.hear(i.HelloHeard(hello, server=ServerLink(NAME, MASTER))).events
+        assert bool(strangers_of(kit.engine.observations)) == is_shown

@@ -85,7 +85,7 @@ def no_spare(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
 def _unauthenticated_peers(s: Situation, master: Master) -> list[str]:
     """The peers that claim to be sentinels of `master`, and would count if they authenticated."""
     strangers = [one for one in s.observations.strangers.values() if one.master == master.name]
-    return [str(one.address) for one in strangers if one.run_id not in master.peers]
+    return [str(one.address) for one in strangers if one.run_id not in master.peers and not one.is_foreign]
 
 
 def _with_missing(reason: Reason, s: Situation, master: Master) -> Reason:

@@ -38,6 +38,7 @@ from trio_sentinel.model.observe.probes import (
 )
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.records.override_kinds import What
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.overrides import forgets_sentinel
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
@@ -74,7 +75,8 @@ def _hello_heard(s: Situation, heard: i.HelloHeard) -> tuple[str, ...] | None:
         if (speaks_for_itself and heard.proof is Proof.NONE) or not trust.is_heard(
             s.state, hello.run_id, address, heard.proof
         ):
-            _note_unauthenticated_peer(s, Stranger(hello.run_id, address, hello.master))
+            is_foreign = imports.is_copied_hello(s.state, heard)
+            _note_unauthenticated_peer(s, Stranger(hello.run_id, address, hello.master, is_foreign))
             return None
         if not trust.may_join(s.state, hello.run_id, address, heard.proof):
             return (hello.master,) if _says_more(s, hello) else None
@@ -135,8 +137,9 @@ def _bad_hello_heard(s: Situation, heard: i.BadHelloHeard) -> None:
 
 def _note_unauthenticated_peer(s: Situation, stranger: Stranger) -> None:
     known = stranger.master in s.state.masters and stranger.run_id != s.state.my_id
-    if known and len(s.observations.strangers) < MAX_STRANGERS:
-        s.observations.strangers.setdefault(stranger.run_id, stranger)
+    strangers = s.observations.strangers
+    if known and len(strangers) < MAX_STRANGERS and strangers.setdefault(stranger.run_id, stranger).is_foreign:
+        strangers[stranger.run_id] = stranger  # it may advertise one of our servers by now
 
 
 def _note_dispute(s: Situation, master: Master) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master
+from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import LINK_STATE, Address, Role
 
 FIRST_LINK_MS: Final = 300_000
@@ -30,6 +31,15 @@ def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:
     if master.role is not Role.REPLICA or not master.ledger.is_empty or not s.server(master).master_port:
         return False
     return _follows_an_outsider(s, master) and not any(s.state.same_address(named, one) for one in _replicas(master))
+
+
+def is_copied_hello(state: SentinelState, heard: HelloHeard) -> bool:
+    """Whether an unknown sentinel's hello on one of our servers advertises none of them. Sentinels publish only on
+    their own servers, so it came with the data. It can arrive before INFO shows an import, and after the cutover."""
+    master = state.masters.get(heard.hello.master)
+    if master is None or heard.server is None or heard.hello.run_id in master.peers:
+        return False
+    return not any(state.same_address(heard.hello.named, one) for one in (master.address, *_replicas(master)))
 
 
 def _follows_an_outsider(s: Situation, master: Master) -> bool:
