@@ -6,6 +6,7 @@ import argparse
 import itertools
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 import trio
@@ -15,6 +16,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.cluster import ask_address, require_master
 from trio_sentinel.cli.client.names import other_names
 from trio_sentinel.cli.client.overrides import NO_MAJORITY, error_reply, who
+from trio_sentinel.cli.client.repeats import promote_once
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens.page import safe
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
@@ -58,7 +60,9 @@ async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
                 await _note_possible_target(given, connection)
                 await connection.ask("CLIENT", "SETNAME", who())
                 sent = True
-                report = await _with_names(await _ask(given, connection), connection)
+                with under_way(where, "" if given.plan else WHAT_HOLDS):
+                    report = await promote_once(partial(_ask, given, connection), given, connection, _within_s(given))
+                report = await _with_names(report, connection)
         except NoAnswer as error:
             if sent or (where == wheres[-1] and in_minority is None):
                 raise (error if sent else _with_hint(given, error)) from None
@@ -70,15 +74,18 @@ async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
     return in_minority
 
 
+def _within_s(given: argparse.Namespace) -> float:
+    return getattr(given, "timeout_ms", WITHIN_MS) / 1000
+
+
 async def _ask(given: argparse.Namespace, connection: Connection) -> SwitchoverReport:
     """Send the command. If the sentinel does not know the replica, try its IP addresses, then wait until it does."""
-    within_s = getattr(given, "timeout_ms", WITHIN_MS) / 1000
+    within_s = _within_s(given)
     end = trio.current_time() + within_s
 
     async def ask(to: Address | None) -> SwitchoverReport:
         words = ("SENTINEL", *given.command.words(vars(given) | {"to": to}))
-        with under_way(connection.where, "" if given.plan else WHAT_HOLDS):
-            return _read(given.name, await connection.ask_and_wait(words, within_s + MORE_S), connection)
+        return _read(given.name, await connection.ask_and_wait(words, within_s + MORE_S), connection)
 
     to = getattr(given, "to", None)
     report = await ask(to)

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.records.ledger import Ledger
-from trio_sentinel.model.records.override_kinds import Known, What
+from trio_sentinel.model.records.override_kinds import Forget, Known, What
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.values import (
     Address,
@@ -258,6 +258,8 @@ class Master(Struct, kw_only=True):
     ledger: Ledger = Ledger()
     replicas: dict[Address, Replica] = field(default_factory=dict)
     peers: dict[RunId, Peer] = field(default_factory=dict)
+    forgotten_peers: dict[Address, Forget] = field(default_factory=dict)
+    """Where the sentinels were that an operator has removed, since the override has only the ID. It is not saved."""
 
     def is_handing_over(self, now_ms: Millis) -> bool:
         """Whether a notice holds: its server is about to become a replica, and no successor is known yet."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from trio_sentinel.model.decide import rescue
 from trio_sentinel.model.diagnosis.explain import situation_at
@@ -14,6 +15,11 @@ from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
 from trio_sentinel.reports.switchover import SwitchoverReport
 from trio_sentinel.terminal import counted
+
+OVERWRITTEN: Final = (
+    "The other servers copy the new master, which erases writes that only they have. "
+    "To keep those of a server that is down, back up its data directory before it starts"
+)
 
 
 def plan_of_rescue(
@@ -44,6 +50,7 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
         if (refusal := select(s, master, Purpose.AUTOMATIC).refusal) is not None:
             yield f"This overrides durable mode. {refusal.text}"
         yield f"It refuses writes until it has {counted(replicas, 'replica')}"
+    yield OVERWRITTEN
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)
     if lag is None or not same or best == master.address:
         yield "Data loss: unknown, as its data cannot be compared with the last master's"

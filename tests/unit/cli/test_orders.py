@@ -303,3 +303,25 @@ def test_forget_says_if_a_holder_stays_listed_in_an_outage(durable: int, capsys:
         words = ("forget", "mymaster", str(replica), at(made, 0))
         wait_until(lambda: run(capsys, *words, "--plan")[0] == 0, "the replica is marked as down")
         assert ("is still listed" in run(capsys, *words)[1]["text"]) == bool(durable)
+
+
+def test_a_repeated_drain_keeps_its_reason(deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]) -> None:
+    words = (str(next(one for one in deployment.servers if one != deployment.master)), at(deployment, 0))
+    first, second = (run(capsys, "drain", *words, *more)[1] for more in (("--reason", "kernel"), ()))
+    run(capsys, "return", *words)
+    assert first["orders"][0]["origin"] == second["orders"][0]["origin"]
+
+
+def test_forgetting_a_sentinel_by_its_address_can_be_repeated(capsys: pytest.CaptureFixture[str]) -> None:
+    with LocalDeployment(down_after=0.5) as made:
+        words = ("forget", "mymaster", at(made, 2), at(made, 0))
+        made.kill(made.sentinels[2])
+        wait_until(lambda: run(capsys, *words)[0] == 0, "the sentinel is forgotten")
+        assert run(capsys, *words)[0] == 0
+
+
+def test_a_rescue_succeeds_if_there_is_a_master(
+    deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    status, report = run(capsys, "rescue", "mymaster", at(deployment, 0))
+    assert (status, report["result"], report["new_address"]) == (0, "unchanged", str(deployment.master))

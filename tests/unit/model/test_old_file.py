@@ -12,7 +12,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
 from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.servers.imports import FIRST_LINK_MS
-from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
+from trio_sentinel.model.values import Hello, Origin, Proof, RunId, ServerLink
 from trio_sentinel.reports.status import is_importing, status
 
 PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}
@@ -350,3 +350,12 @@ def test_the_only_advice_during_an_import_is_how_to_end_it(linked: bool, option:
     assert is_importing(master)
     assert master.next_command == f"trio-sentinel import {NAME} {OLD_SERVICE} {option}"
     assert master.diagnosis is not None and not any(one.hint for one in master.diagnosis.details)
+
+
+@pytest.mark.parametrize("rescue", [False, True])
+def test_no_command_changes_the_master_during_an_import(rescue: bool) -> None:
+    kit = in_use(0)
+    redirect(kit)
+    heard = kit.ask(lambda n: i.SwitchoverAsked(n, NAME, None, 10_000, Origin(), rescue=rescue))
+    assert not heard.events
+    assert "during an import" in str(heard.one(fx.Answer).error)

@@ -499,4 +499,14 @@ def test_a_role_that_was_in_flight_during_the_last_switchover_is_read_again(late
     kit.servers[late].info = after[late] if is_outdated else before
     heard = order(kit, MASTER)
     heard.effects += kit.wait(1200).effects
-    assert (heard.has(fx.HandOver), heard.has(fx.Answer)) == (is_outdated, not is_outdated)
+    assert heard.has(fx.HandOver) if is_outdated else heard.has(fx.Answer) and not heard.has(fx.HandOver)
+
+
+def test_a_request_that_is_replaced_between_two_attempts_is_answered() -> None:
+    kit = ready(votes=False)
+    for run_id in (P1, P2):
+        kit.peers[run_id].says = False, run_id, kit.engine.state.current_epoch + 1
+    order(kit, timeout_ms=60_000)
+    while kit.master.failover is not None:
+        assert not kit.wait(10).has(fx.Answer)
+    assert "a later request has replaced it" in error(order(kit))

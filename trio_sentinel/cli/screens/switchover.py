@@ -9,6 +9,7 @@ from rich.console import RenderableType
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, GOOD, POOR, say
 from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.reports.rescue import OVERWRITTEN
 from trio_sentinel.reports.switchover import SwitchoverReport
 
 
@@ -58,8 +59,12 @@ def rescue_page(report: SwitchoverReport) -> RenderableType:
     """The page about a rescue."""
     name, new = report.master, report.new_address
     match report.result:
-        case "moved" | "unchanged":
-            return say(f"{name}: the master is now {new}.", GOOD)
+        case "moved":
+            return page.pages((say(f"{name}: the master is now {new}.", GOOD), say(page.sentence(OVERWRITTEN))))
+        case "unchanged":
+            return say(f"{name}: {new} is the master.", GOOD)
+        case "given-up":
+            return page.pages((say(f"{name}: the rescue failed.", BAD), page.reasons(report.reasons)))
         case "possible":
             best = say(f"{name}: {new} has the best data, and can become the master.", GOOD)
             return page.pages((best, page.steps(report.steps)))

@@ -37,13 +37,15 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
         return refusal
     if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
         return Refusal.BAD_LENGTH
+    known, origin = active(s, asked.what), asked.origin
     if isinstance(asked.what, Pause):
-        known = active(s, asked.what)
         if known is not None and known.ends_at_ms > s.now_ms + asked.length_ms:
             return ()
     elif not asked.fenced and (reason := reach.in_minority(s, reach.concerned(s, asked.what))) is not None:
         return Refused(reason)  # it would take effect after the partition, when it is out of date
-    order = _new(s, asked.what, asked.origin, asked.wall_ms, asked.length_ms)
+    elif known is not None and not origin.reason:
+        origin = known.order.origin  # only the time is renewed, so that an earlier restart does not end a drain
+    order = _new(s, asked.what, origin, asked.wall_ms, asked.length_ms)
     events = tuple(_taken(s, order, s.now_ms + asked.length_ms))
     return events or Refusal.TOO_MANY_ORDERS
 

@@ -15,6 +15,7 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted, with_drain
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data.ranking import has_the_only_data
 from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
@@ -81,7 +82,9 @@ def rescue_blockers(s: Situation, master: Master) -> Iterator[Reason]:
         yield reason
     if master.failover is not None:
         yield because(Code.FAILOVER_RUNNING)
-    if not master.s_down:
+    if importing := tuple(imports.blockers(s, master)):
+        yield from importing
+    elif not master.s_down:
         yield because(Code.NOT_DOWN_YET if master.role is Role.REPLICA else Code.NOT_NEEDED, master=master.name)
     elif _can_choose(s, master):
         yield because(Code.CAN_CHOOSE, master=master.name)

@@ -16,7 +16,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because, length, no
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.records.override_kinds import Drain, Known, StandingOrder
-from trio_sentinel.model.servers import relays, zones
+from trio_sentinel.model.servers import imports, relays, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -215,6 +215,7 @@ def switchover_blockers(s: Situation, master: Master, to: Address | None, *, for
     elif to is None and master.changing_since_ms is not None and drain_of(s, master.address) is None:
         if (ago_ms := s.now_ms - master.changing_since_ms) < TWICE_MS:
             yield because(Code.JUST_MOVED, ago=length(ago_ms))
+    yield from imports.blockers(s, master)
     if master.s_down or not is_connected_soon(s, s.server(master)):
         yield because(Code.CANNOT_HAND_OVER)
     version = comparison.profile_of(s.server(master)).version

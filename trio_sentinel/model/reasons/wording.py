@@ -329,7 +329,7 @@ class Code(enum.Enum):
     SAYS_MASTER = ("says-master",
         "It reports the master role",
         "The sentinels will reconfigure it as a replica shortly. If they do not, run REPLICAOF on it with the master's "
-        "address")
+        "address. Either way, writes that only it has are erased")
     SECOND_MASTER = ("says-master/second",
         "{address} also reports the master role (split brain): writes to it will be lost")
     PROMOTED_MEANWHILE = ("says-master/promoted",
@@ -934,6 +934,8 @@ class Note(enum.Enum):
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
     OR_RESCUE = ("{text}", "{hint}. To fail over now and accept data loss: trio-sentinel rescue {master}")
+    END_IMPORT = ("{text}",
+        "The master cannot change during an import. To see how to end that: trio-sentinel status {master}")
     END_DRAIN = ("{text}", "To make a drained replica eligible again: trio-sentinel return {machine}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)

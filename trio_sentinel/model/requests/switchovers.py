@@ -63,8 +63,10 @@ class Switchovers:
         self._s = s
         self._moves: dict[str, _Move] = {}
 
-    def begin(self, asked: SwitchoverAsked) -> None:
-        """The order was accepted."""
+    def begin(self, asked: SwitchoverAsked) -> Iterator[Answer]:
+        """The order was accepted. It replaces one that waits for its retry."""
+        if (earlier := self._moves.get(asked.name)) is not None:
+            yield self._fail(asked.name, earlier, "a later request has replaced it. For details: trio-sentinel status")
         old = self._s.state.masters[asked.name].address
         self._moves[asked.name] = _Move(asked, self._shown(old), self._s.now_ms, order=self._order(asked.name))
 

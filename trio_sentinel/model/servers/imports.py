@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -23,6 +26,13 @@ def copies_outside_server(s: Situation, master: Master) -> bool:
         return False
     has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
     return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
+
+
+def blockers(s: Situation, master: Master) -> Iterator[Reason]:
+    """Why an operator cannot change the master: its successor would not continue the copy."""
+    if copies_outside_server(s, master) and not master.s_down:
+        reason = because(Code.MIGRATING, leader=s.server(master).replicates_from)
+        yield noted(reason, Note.END_IMPORT, master=master.name)
 
 
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:

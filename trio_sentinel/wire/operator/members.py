@@ -51,8 +51,11 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     _refuse_several(word, found)
     if found:
         return members[found[0]]
+    forgotten = {at: what for at, what in master.forgotten_peers.items() if what.sentinel not in master.peers}
     if wanted is not None and _matching(state, (master.address,), wanted):
         raise refuse(f"This is the master of {master.name}. It can only be forgotten after a failover or switchover")
+    if wanted is not None and (found := _matching(state, forgotten, wanted)):
+        return forgotten[found[0]]
     known = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
     others = f". Known instances: {', '.join(known[:MAX_NAMED])}" if known else ""
     raise CommandRefused(NO_SUCH_MEMBER, Refusal.NOT_KNOWN.text + others)
