@@ -9,7 +9,7 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.records.title import Stage, Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import LINK_STATE, Address, Role
@@ -33,6 +33,12 @@ def blockers(s: Situation, master: Master) -> Iterator[Reason]:
     if copies_outside_server(s, master) and not master.s_down:
         reason = because(Code.MIGRATING, leader=s.server(master).replicates_from)
         yield noted(reason, Note.END_IMPORT, master=master.name)
+
+
+def is_cutting_over(observed: ServerObservation) -> bool:
+    """Whether ``import`` has begun to fence the server that this one copies."""
+    note = Title.of(observed.durability.settings).migration
+    return note is not None and note.stage is Stage.CUTOVER
 
 
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:
