@@ -10,6 +10,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.servers.imports import FIRST_LINK_MS
 from trio_sentinel.model.values import Hello, Origin, Proof, RunId, ServerLink
@@ -359,3 +360,25 @@ def test_no_command_changes_the_master_during_an_import(rescue: bool) -> None:
     heard = kit.ask(lambda n: i.SwitchoverAsked(n, NAME, None, 10_000, Origin(), rescue=rescue))
     assert not heard.events
     assert "during an import" in str(heard.one(fx.Answer).error)
+
+
+@pytest.mark.parametrize("title", [None, " before-import=", f" migration=0,copying,{OLD_SERVICE},2,", ""])
+def test_a_sentinel_without_state_learns_of_an_import_from_the_title(title: str | None) -> None:
+    kit = given(settled=False, replicas=0, peers=0)
+    kit.servers[MASTER].info = replica_info(OLD_SERVICE, run_id="a" * 40, replid="1" * 40, keys=9)
+    kit.wait(500)
+    if title is not None:
+        kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, title))
+    hello = Hello(
+        host="10.9.9.9",
+        port=26379,
+        run_id=RunId("9" * 40),
+        current_epoch=7,
+        master=NAME,
+        master_host=OLD_SERVICE.host,
+        master_port=OLD_SERVICE.port,
+        config_epoch=7,
+    )
+    kit.info(MASTER, kit.servers[MASTER].info)
+    heard = kit.hear(i.HelloHeard(hello, server=kit.master.link()))
+    assert heard.has(e.PeerFound) == heard.has(e.MasterSwitched) == (title == ""), "without a note, its file is old"

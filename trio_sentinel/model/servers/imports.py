@@ -9,7 +9,7 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.records.title import Stage, Title
+from trio_sentinel.model.records.title import TITLE_SETTING, Stage, Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import LINK_STATE, Address, Role
@@ -44,9 +44,25 @@ def is_cutting_over(observed: ServerObservation) -> bool:
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:
     """An import also replicates the hellos of its source's sentinels. A failover of ours would have promoted a known
     replica instead of `named`. This needs no peers, and holds while the master is down."""
-    if master.role is not Role.REPLICA or not master.ledger.is_empty or not s.server(master).master_port:
+    if master.role is not Role.REPLICA or not s.server(master).master_port:
+        return False
+    if not (master.ledger.is_empty or _may_be_noted(s, master, named)):
         return False
     return _follows_an_outsider(s, master) and not any(s.state.same_address(named, one) for one in _replicas(master))
+
+
+def _may_be_noted(s: Situation, master: Master, source: Address) -> bool:
+    """Whether the servers' titles show an import. A sentinel that has started without state knows it only from them,
+    so it skips the first round of hellos unless it has read the master's title."""
+    observed = s.server(master)
+    if TITLE_SETTING not in observed.durability.settings and copies_outside_server(s, master):
+        if s.now_ms - master.role_since_ms < s.state.timing.publish_period_ms:
+            return True
+    notes = (
+        Title.of(s.server(master, one).durability.settings).migration for one in (master.address, *master.replicas)
+    )
+    sources = (one.source for one in notes if one is not None and one.stage in (Stage.COPYING, Stage.CUTOVER))
+    return Title.of(observed.durability.settings).before_import is not None or str(source) in sources
 
 
 def is_copied_hello(state: SentinelState, heard: HelloHeard) -> bool:
