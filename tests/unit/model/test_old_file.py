@@ -362,11 +362,24 @@ def test_no_command_changes_the_master_during_an_import(rescue: bool) -> None:
     assert "during an import" in str(heard.one(fx.Answer).error)
 
 
+def started_during_import(config_epoch: int = 0) -> Given:
+    kit = old_file(config_epoch=config_epoch)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.info(MASTER, replica_info(OLD_SERVICE, replid="1" * 40, keys=9, replicas=(R2,)))
+    return kit
+
+
+@pytest.mark.xfail(strict=True, reason="after any failover, only the ledger shows that the master was empty")
+def test_a_sentinel_without_state_does_not_mark_an_importing_master_as_down() -> None:
+    kit = started_during_import(config_epoch=1)
+    kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, " before-import="))
+    kit.wait(60_000)
+    assert not kit.master.s_down
+
+
 @pytest.mark.parametrize("title", [None, " before-import=", f" migration=0,copying,{OLD_SERVICE},2,", ""])
 def test_a_sentinel_without_state_learns_of_an_import_from_the_title(title: str | None) -> None:
-    kit = given(settled=False, replicas=0, peers=0)
-    kit.servers[MASTER].info = replica_info(OLD_SERVICE, run_id="a" * 40, replid="1" * 40, keys=9)
-    kit.wait(500)
+    kit = started_during_import()
     if title is not None:
         kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, title))
     hello = Hello(
@@ -379,6 +392,5 @@ def test_a_sentinel_without_state_learns_of_an_import_from_the_title(title: str 
         master_port=OLD_SERVICE.port,
         config_epoch=7,
     )
-    kit.info(MASTER, kit.servers[MASTER].info)
     heard = kit.hear(i.HelloHeard(hello, server=kit.master.link()))
     assert heard.has(e.PeerFound) == heard.has(e.MasterSwitched) == (title == ""), "without a note, its file is old"
