@@ -10,9 +10,10 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.servers.imports import FIRST_LINK_MS
-from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
+from trio_sentinel.model.values import Hello, Origin, Proof, RunId, ServerLink
 from trio_sentinel.reports.status import is_importing, status
 
 PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}
@@ -350,3 +351,46 @@ def test_the_only_advice_during_an_import_is_how_to_end_it(linked: bool, option:
     assert is_importing(master)
     assert master.next_command == f"trio-sentinel import {NAME} {OLD_SERVICE} {option}"
     assert master.diagnosis is not None and not any(one.hint for one in master.diagnosis.details)
+
+
+@pytest.mark.parametrize("rescue", [False, True])
+def test_no_command_changes_the_master_during_an_import(rescue: bool) -> None:
+    kit = in_use(0)
+    redirect(kit)
+    heard = kit.ask(lambda n: i.SwitchoverAsked(n, NAME, None, 10_000, Origin(), rescue=rescue))
+    assert not heard.events
+    assert "during an import" in str(heard.one(fx.Answer).error)
+
+
+def started_during_import(config_epoch: int = 0) -> Given:
+    kit = old_file(config_epoch=config_epoch)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.info(MASTER, replica_info(OLD_SERVICE, replid="1" * 40, keys=9, replicas=(R2,)))
+    return kit
+
+
+@pytest.mark.xfail(strict=True, reason="after any failover, only the ledger shows that the master was empty")
+def test_a_sentinel_without_state_does_not_mark_an_importing_master_as_down() -> None:
+    kit = started_during_import(config_epoch=1)
+    kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, " before-import="))
+    kit.wait(60_000)
+    assert not kit.master.s_down
+
+
+@pytest.mark.parametrize("title", [None, " before-import=", f" migration=0,copying,{OLD_SERVICE},2,", ""])
+def test_a_sentinel_without_state_learns_of_an_import_from_the_title(title: str | None) -> None:
+    kit = started_during_import()
+    if title is not None:
+        kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, title))
+    hello = Hello(
+        host="10.9.9.9",
+        port=26379,
+        run_id=RunId("9" * 40),
+        current_epoch=7,
+        master=NAME,
+        master_host=OLD_SERVICE.host,
+        master_port=OLD_SERVICE.port,
+        config_epoch=7,
+    )
+    heard = kit.hear(i.HelloHeard(hello, server=kit.master.link()))
+    assert heard.has(e.PeerFound) == heard.has(e.MasterSwitched) == (title == ""), "without a note, its file is old"

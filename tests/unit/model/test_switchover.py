@@ -484,3 +484,29 @@ def test_a_replica_that_replicates_from_another_replica_is_named_as_the_cause() 
     assert not heard.has(fx.PauseWriters)
     plan = plan_of(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, R2)
     assert [one.code for one in plan.reasons] == ["follows-another"]
+
+
+@pytest.mark.parametrize("late", [R1, MASTER], ids=["the new master", "the old master"])
+@pytest.mark.parametrize("is_outdated", [True, False])
+def test_a_role_that_was_in_flight_during_the_last_switchover_is_read_again(late: Address, is_outdated: bool) -> None:
+    kit = ready()
+    before = kit.servers[late].info
+    after = {MASTER: replica_info(R1), R1: master_info(), R2: replica_info(R1)}
+    for address, reading in after.items():
+        kit.servers[address].info = before if address == late else reading
+    kit.hello(P1, epoch=1, config_epoch=1, master=R1)
+    kit.wait(50)
+    kit.servers[late].info = after[late] if is_outdated else before
+    heard = order(kit, MASTER)
+    heard.effects += kit.wait(1200).effects
+    assert heard.has(fx.HandOver) if is_outdated else heard.has(fx.Answer) and not heard.has(fx.HandOver)
+
+
+def test_a_request_that_is_replaced_between_two_attempts_is_answered() -> None:
+    kit = ready(votes=False)
+    for run_id in (P1, P2):
+        kit.peers[run_id].says = False, run_id, kit.engine.state.current_epoch + 1
+    order(kit, timeout_ms=60_000)
+    while kit.master.failover is not None:
+        assert not kit.wait(10).has(fx.Answer)
+    assert "a later request has replaced it" in error(order(kit))

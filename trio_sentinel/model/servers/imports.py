@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
+from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.records.title import Stage, Title
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.records.title import TITLE_SETTING, Stage, Title
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master
+from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import LINK_STATE, Address, Role
 
 FIRST_LINK_MS: Final = 300_000
@@ -24,6 +28,13 @@ def copies_outside_server(s: Situation, master: Master) -> bool:
     return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
 
 
+def blockers(s: Situation, master: Master) -> Iterator[Reason]:
+    """Why an operator cannot change the master: its successor would not continue the copy."""
+    if copies_outside_server(s, master) and not master.s_down:
+        reason = because(Code.MIGRATING, leader=s.server(master).replicates_from)
+        yield noted(reason, Note.END_IMPORT, master=master.name)
+
+
 def is_cutting_over(observed: ServerObservation) -> bool:
     """Whether ``import`` has begun to fence the server that this one copies."""
     note = Title.of(observed.durability.settings).migration
@@ -33,9 +44,34 @@ def is_cutting_over(observed: ServerObservation) -> bool:
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:
     """An import also replicates the hellos of its source's sentinels. A failover of ours would have promoted a known
     replica instead of `named`. This needs no peers, and holds while the master is down."""
-    if master.role is not Role.REPLICA or not master.ledger.is_empty or not s.server(master).master_port:
+    if master.role is not Role.REPLICA or not s.server(master).master_port:
+        return False
+    if not (master.ledger.is_empty or _may_be_noted(s, master, named)):
         return False
     return _follows_an_outsider(s, master) and not any(s.state.same_address(named, one) for one in _replicas(master))
+
+
+def _may_be_noted(s: Situation, master: Master, source: Address) -> bool:
+    """Whether the servers' titles show an import. A sentinel that has started without state knows it only from them,
+    so it skips the first round of hellos unless it has read the master's title."""
+    observed = s.server(master)
+    if TITLE_SETTING not in observed.durability.settings and copies_outside_server(s, master):
+        if s.now_ms - master.role_since_ms < s.state.timing.publish_period_ms:
+            return True
+    notes = (
+        Title.of(s.server(master, one).durability.settings).migration for one in (master.address, *master.replicas)
+    )
+    sources = (one.source for one in notes if one is not None and one.stage in (Stage.COPYING, Stage.CUTOVER))
+    return Title.of(observed.durability.settings).before_import is not None or str(source) in sources
+
+
+def is_copied_hello(state: SentinelState, heard: HelloHeard) -> bool:
+    """Whether an unknown sentinel's hello on one of our servers advertises none of them. Sentinels publish only on
+    their own servers, so it came with the data. It can arrive before INFO shows an import, and after the cutover."""
+    master = state.masters.get(heard.hello.master)
+    if master is None or heard.server is None or heard.hello.run_id in master.peers:
+        return False
+    return not any(state.same_address(heard.hello.named, one) for one in (master.address, *_replicas(master)))
 
 
 def _follows_an_outsider(s: Situation, master: Master) -> bool:
