@@ -47,6 +47,7 @@ SCENARIOS = {
     "swap": Scenario("moves.swapping", "as root: two deployments swap their addresses for ten minutes"),
     "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
     "import": Scenario("moves.importing", "as root: a running deployment moves to one from init without data loss"),
+    "restore": Scenario("moves.restoring", "as root: the progress, downtime and memory of restoring a backup"),
     "sites": Scenario("sites.run", "as root: two sites, and the manual change from one to the other"),
     "upgrade": Scenario(
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False

@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import time
-from collections.abc import Iterable
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
@@ -35,9 +35,6 @@ from trio_sentinel.wire.lexer import Unbalanced, split_line
 
 SIGNAL_FILE: Final = "force-master.signal"
 """An operator creates it to start the master although a replica has more data."""
-BACKUP_FILE: Final = "restore.rdb"
-"""A backup that replaces the data at the next start."""
-IGNORED_FILE: Final = f"{BACKUP_FILE}.ignored"
 MAX_MANIFEST_BYTES: Final = 1024 * 1024
 
 
@@ -62,7 +59,7 @@ def saved_data(conf: ServerConf) -> Saved:
 
 def data_paths(conf: ServerConf) -> list[Path]:
     """The files that hold that data."""
-    return _aof_files(conf) if uses_aof(conf) else [Path(conf.dump)]
+    return aof_files(conf) if uses_aof(conf) else [Path(conf.dump)]
 
 
 def incremental_paths(conf: ServerConf) -> list[Path]:
@@ -148,11 +145,10 @@ def convert_dump(conf: ServerConf) -> Path | None:
     any point, the next start repeats it."""
     dump, draft = Path(conf.dump), Path(f"{conf.aof_file}.tmp")
     try:
-        shutil.copyfile(dump, draft)  # not a hard link: Redis 6 appends to it
-        os.truncate(draft, draft.stat().st_size - delimiter_bytes(_tail(draft)))
-        _adopt(draft, like=dump)
-        aside = _move_aside(conf, _aof_files(conf))
-        _stop_file(conf).unlink(missing_ok=True)
+        copy_as_aof(dump, draft)
+        if (aside := make_aside(conf, aof_files(conf))) is not None:
+            move_aside(conf, aof_files(conf), aside)
+        forget_stop(conf)
         draft.replace(conf.aof_file)
     finally:
         with suppress(OSError):
@@ -161,10 +157,16 @@ def convert_dump(conf: ServerConf) -> Path | None:
     return aside
 
 
-def has_whole_backup(conf: ServerConf) -> bool:
-    """Whether `BACKUP_FILE` looks like a complete dump. Raises OSError."""
-    backup = path_of(conf, BACKUP_FILE)
-    return is_whole_dump(_head(backup), _tail(backup))
+def copy_as_aof(dump: Path, copy: Path) -> None:
+    """Write a dump as an append-only file, and flush it. Raises OSError."""
+    shutil.copyfile(dump, copy)  # not a hard link: Redis 6 appends to it
+    os.truncate(copy, copy.stat().st_size - delimiter_bytes(_tail(copy)))
+    _adopt(copy, like=dump)
+
+
+def looks_like_dump(path: Path) -> bool:
+    """Whether a file begins and ends like a dump. Raises OSError."""
+    return is_whole_dump(_head(path), _tail(path))
 
 
 def is_compressed(path: Path) -> bool:
@@ -176,22 +178,6 @@ def _tail(path: Path) -> bytes:
     with path.open("rb") as file:
         file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
         return file.read()
-
-
-def install_backup(conf: ServerConf) -> Path | None:
-    """Make `BACKUP_FILE` the only data. Returns where the previous data was moved. Raises OSError."""
-    backup = path_of(conf, BACKUP_FILE)
-    sync(backup)
-    aside = _move_aside(conf, [Path(conf.dump), *_aof_files(conf)])
-    path_of(conf, SIGNAL_FILE).touch()  # the decision survives a failure before the server has started
-    backup.replace(conf.dump)
-    sync(backup.parent)
-    return aside
-
-
-def reject_backup(conf: ServerConf) -> Path:
-    """Rename `BACKUP_FILE`, so that it cannot take effect at some later start. Raises OSError."""
-    return path_of(conf, BACKUP_FILE).replace(path_of(conf, IGNORED_FILE))
 
 
 def note_start(conf: ServerConf) -> None:
@@ -208,28 +194,45 @@ def note_start(conf: ServerConf) -> None:
         _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
 
 
-def note_stop(conf: ServerConf, *, is_clean: bool = False, is_in_sync: bool = False) -> None:
+def note_stop(conf: ServerConf, *, is_clean: bool = False, is_in_sync: bool = False, is_master: bool = False) -> None:
     """The server has exited. After a clean shutdown, all its data is on the disk. `is_in_sync`: it was a replica with a
     link to its master."""
     if conf.appendonly:
         _write_stop(conf, _stop_now(conf))
         with suppress(OSError):
+            _as_master_file(conf).unlink(missing_ok=True)
             if is_clean:
                 _clean_file(conf).write_bytes(_fingerprint(conf))
             if is_clean and is_in_sync:
                 _in_sync_file(conf).write_bytes(_fingerprint(conf))
+            if is_clean and is_master:
+                _as_master_file(conf).write_bytes(_fingerprint(conf))
+
+
+def forget_stop(conf: ServerConf) -> None:
+    """The files of the last stop are being replaced. Raises OSError."""
+    _stop_file(conf).unlink(missing_ok=True)
 
 
 def was_stop_clean(conf: ServerConf) -> bool:
     """Whether the append-only files are as a clean shutdown left them. `note_start` ends that."""
     with suppress(OSError):
-        return uses_aof(conf) and not exists(conf, BACKUP_FILE) and _head(_clean_file(conf)) == _fingerprint(conf)
+        return uses_aof(conf) and _head(_clean_file(conf)) == _fingerprint(conf)
     return False
 
 
 def was_stop_in_sync(conf: ServerConf) -> bool:
     """Whether the append-only files are as a replica left them that was in sync. Raises OSError."""
     return _head(_in_sync_file(conf)) == _fingerprint(conf)
+
+
+def was_stop_as_master(conf: ServerConf) -> bool:
+    """Whether the last process was a master, and left all its data in the append-only files."""
+    return was_stop_clean(conf) and _head(_as_master_file(conf)) == _head(_clean_file(conf))
+
+
+def _as_master_file(conf: ServerConf) -> Path:
+    return Path(f"{conf.aof_file}.as-master")
 
 
 def _in_sync_file(conf: ServerConf) -> Path:
@@ -242,7 +245,7 @@ def _clean_file(conf: ServerConf) -> Path:
 
 def _fingerprint(conf: ServerConf) -> bytes:
     """Changes if an append-only file is written, or replaced by a copy. Raises OSError."""
-    files = {path.name: path.stat() for path in _aof_files(conf)}
+    files = {path.name: path.stat() for path in aof_files(conf)}
     described = sorted((name, one.st_size, one.st_ino, one.st_mtime_ns) for name, one in files.items())
     return repr(described).encode()[:HEAD_BYTES]
 
@@ -314,7 +317,7 @@ def _dump_identity(conf: ServerConf) -> str:
 def _aof_identity(conf: ServerConf) -> str:
     sizes = []
     with suppress(OSError):
-        sizes = sorted((path.name, path.stat().st_size) for path in _aof_files(conf))
+        sizes = sorted((path.name, path.stat().st_size) for path in aof_files(conf))
     return blake2b(repr(sizes).encode(), digest_size=8).hexdigest()
 
 
@@ -349,7 +352,7 @@ def _aof_written_at(conf: ServerConf) -> int:
     return 0
 
 
-def _aof_files(conf: ServerConf) -> list[Path]:
+def aof_files(conf: ServerConf) -> list[Path]:
     """The manifest, and the base and incremental files."""
     own = re.compile(re.escape(Path(conf.aof_file).name) + r"(\.manifest|\.\d+\.(base|incr)\..*)?")
     paths = [Path(conf.aof_file)]
@@ -359,7 +362,7 @@ def _aof_files(conf: ServerConf) -> list[Path]:
 
 
 def _aof_parts(conf: ServerConf) -> list[Path]:
-    return [path for path in _aof_files(conf) if path.suffix != ".manifest"]
+    return [path for path in aof_files(conf) if path.suffix != ".manifest"]
 
 
 def _head(path: Path) -> bytes:
@@ -368,22 +371,30 @@ def _head(path: Path) -> bytes:
     return b""
 
 
-def _move_aside(conf: ServerConf, paths: Iterable[Path]) -> Path | None:
-    """Move those that exist to a new subdirectory."""
-    present = [path for path in paths if path.exists()]
-    if not present:
+def make_aside(conf: ServerConf, paths: Sequence[Path]) -> Path | None:
+    """Create a new subdirectory for these files; None if there are none. Raises OSError."""
+    if not paths:
         return None
+    prefix = time.strftime("replaced-%Y%m%d-%H%M%S-", time.gmtime())
+    aside = Path(mkdtemp(prefix=prefix, dir=Path(conf.dump).absolute().parent))
+    for path in paths:
+        (aside / name_of(conf, path)).parent.mkdir(exist_ok=True)
+    sync(aside)
+    return aside
+
+
+def move_aside(conf: ServerConf, paths: Sequence[Path], aside: Path) -> None:
+    """Move files to the directory from `make_aside`, durably. Raises OSError."""
     for record in (checkpoints_file(conf), flushed_file(conf), *carried_files(conf)):
         record.unlink(missing_ok=True)  # the next files get the same names
-    prefix = time.strftime("replaced-%Y%m%d-%H%M%S-", time.gmtime())
-    aside = Path(mkdtemp(prefix=prefix, dir=path_of(conf, BACKUP_FILE).parent))
-    for path in present:
+    for path in paths:
         target = aside / name_of(conf, path)
-        target.parent.mkdir(exist_ok=True)
+        target.parent.mkdir(parents=True, exist_ok=True)  # it may have been deleted after a crash
         path.rename(target)
+        sync(target.parent)
+        sync(path.parent)
     with suppress(OSError):
         Path(conf.aof_dir).rmdir()
-    return aside
 
 
 def _adopt(path: Path, *, like: Path) -> None:

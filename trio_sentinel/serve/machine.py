@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import glob
+import io
 import os
 import signal
 import socket
+import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -63,13 +65,33 @@ async def is_taken(address: Address) -> bool:
     return False
 
 
-async def start_server(words: Sequence[str]) -> trio.Process:
+async def read_stdin() -> bytes:
+    """All of standard input."""
+    received = b""
+    while more := await trio.to_thread.run_sync(os.read, 0, io.DEFAULT_BUFFER_SIZE, abandon_on_cancel=True):
+        received += more
+    return received
+
+
+async def start_server(words: Sequence[str], stdin: bytes | None = None, *, captured_in: int = 0) -> trio.Process:
     """Start the server with the standard streams of this process, and in a process group of its own: Ctrl-C in a
-    terminal must not end it before it has handed over. Raises StartupError."""
+    terminal must not end it before it has handed over. With `captured_in`, it joins that group instead, and its output
+    goes to a pipe. Raises StartupError."""
     try:
-        return await trio.lowlevel.open_process(list(words), process_group=0)
+        server = await trio.lowlevel.open_process(
+            list(words),
+            process_group=captured_in,
+            stdin=None if stdin is None else subprocess.PIPE,
+            stdout=subprocess.PIPE if captured_in else None,
+            stderr=subprocess.STDOUT if captured_in else None,
+        )
     except OSError as error:
         raise StartupError(f"Cannot start {words[0]}: {error.strerror}") from error
+    if server.stdin is not None:
+        with suppress(trio.BrokenResourceError):  # it has exited, which the caller reports
+            async with server.stdin:
+                await server.stdin.send_all(stdin or b"")
+    return server
 
 
 def status_of(code: int) -> int:

@@ -321,6 +321,7 @@ def next_step(
     *,
     votes: Sequence[Vote] | None,
     forced: bool = False,
+    continues: bool = False,
     now_s: float,
     since_s: float | None,
     timeout_s: float,
@@ -331,6 +332,7 @@ def next_step(
         standing: the master's address if it is another server.
         votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
         forced: whether an operator has told this master to start.
+        continues: whether it was stopped cleanly as the master, for a restore that was not done.
         since_s: that of the last step.
         timeout_s: how long to wait for a replica that only may have more data.
     """
@@ -351,6 +353,10 @@ def next_step(
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
         return Start(master=detach_address.UNASSIGNED if saved.any and may_be_replaced(votes or ()) else named)
     if votes is not None and standing.durable and standing.replicas:
+        if continues and standing.paused and not (standing.failing_over or may_be_replaced(votes)):
+            # The pause blocks an election, which would have nothing to compare: the files have every write of the last
+            # master, and a majority has voted for no leader since.
+            return Start(master=None)
         return Start(master=detach_address.mark(standing.config_epoch), blocked_by_pause=standing.paused)
     leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
     if not leads:

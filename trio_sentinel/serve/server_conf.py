@@ -80,6 +80,8 @@ class ServerConf:
     """The declarations in included files and on the command line."""
     port: int = PORT
     tls_port: int = 0
+    optional_ports: tuple[str, ...] = ()
+    """The names of its port settings that not every server knows."""
     tls_replication: bool = False
     bind: tuple[str, ...] = ()
     announced_host: str = ""
@@ -152,6 +154,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         declared_elsewhere=frozenset(loader.declared_elsewhere),
         port=_number(values.get("port"), PORT),
         tls_port=_number(values.get("tls-port"), 0),
+        optional_ports=tuple(name for name in ("tls-port", "rdma-port") if name in values),
         tls_replication=is_on("tls-replication"),
         bind=tuple(values.get("bind", "").split()),
         announced_host=values.get("replica-announce-ip", ""),
@@ -187,7 +190,6 @@ def with_master(
     """The command that starts the server as a replica of `master`, or as a master if that is None. The last option
     overrides a ``replicaof`` line, which the server itself may have written. A master with such a line starts
     detached: see ``promotion.py``. `notes` replace those of the last process in the title."""
-    reads_stdin = words[-1] == "-"
     more = []
     if master is None and conf.has_replicaof:
         master = DETACHED
@@ -198,7 +200,12 @@ def with_master(
         more += [f"--{TITLE_SETTING}", (kept or TITLE) + added]
     if conf.daemonize:
         more += ["--daemonize", "no"]
-    return [*words[:-1], *more, "-"] if reads_stdin else [*words, *more]
+    return with_options(words, more)
+
+
+def with_options(words: Sequence[str], options: Sequence[str]) -> list[str]:
+    """The command with options that override all its other settings."""
+    return [*words[:-1], *options, "-"] if words[-1] == "-" else [*words, *options]
 
 
 def declaration_in(line: bytes) -> Declaration | None:

@@ -8,8 +8,9 @@ import trio
 
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
+from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data, was_stop_as_master
 from trio_sentinel.serve.machine import is_here
+from trio_sentinel.serve.restore.files import IGNORED_FILE
 from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
@@ -39,7 +40,17 @@ async def find_master(
         named = standing.address if isinstance(standing, Standing) else standing
         votes = await sentinels.votes(named) if starting else None
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
-        step = next_step(standing, saved, votes=votes, forced=forced, now_s=now_s, since_s=since_s, timeout_s=timeout_s)
+        continues = exists(conf, IGNORED_FILE) and was_stop_as_master(conf)
+        step = next_step(
+            standing,
+            saved,
+            votes=votes,
+            forced=forced,
+            continues=continues,
+            now_s=now_s,
+            since_s=since_s,
+            timeout_s=timeout_s,
+        )
         if isinstance(step, Start):
             if warning := _warning_for(step, sentinels.name):
                 log(Level.WARNING, warning)

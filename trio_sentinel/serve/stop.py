@@ -126,6 +126,11 @@ class Shutdown:
         """Whether it is a replica with a link to its master."""
         return self._info.get("master_link_status") == "up"
 
+    @property
+    def is_master(self) -> bool:
+        """Whether it is a master that has loaded its data."""
+        return (self._info.get("role"), self._info.get("loading")) == ("master", "0")
+
     async def prepare(self) -> None:
         """Before each signal."""
         await pause_if_master(self.sentinels, self.conf)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import time
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import trio
@@ -26,8 +27,6 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.aof_tail import position_note
 from trio_sentinel.serve.checkpoints import record_checkpoints
 from trio_sentinel.serve.data_files import (
-    BACKUP_FILE,
-    exists,
     is_dump_stale,
     note_start,
     note_stop,
@@ -41,6 +40,7 @@ from trio_sentinel.serve.machine import (
     is_first_process,
     is_here,
     is_taken,
+    read_stdin,
     start_server,
     status_of,
 )
@@ -49,14 +49,16 @@ from trio_sentinel.serve.prepare import (
     disable_aof,
     prepare_files,
     remove_duplicates,
-    restore_backup,
-    withdraw_restore_note,
 )
 from trio_sentinel.serve.promotion import become_master
+from trio_sentinel.serve.restore.files import is_installed, staged
+from trio_sentinel.serve.restore.progress import Progress
+from trio_sentinel.serve.restore.steps import Restore, withdraw_restore_note
+from trio_sentinel.serve.restore.trial import why_unloadable
 from trio_sentinel.serve.rewrites import carried_count, follow_rewrites
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinels
-from trio_sentinel.serve.server_conf import ServerConf, with_master
+from trio_sentinel.serve.server_conf import ServerConf, arguments, with_master, with_options
 from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
 from trio_sentinel.wire.replies import ErrorText
@@ -103,6 +105,8 @@ class Supervisor:
         self._stop_signal = signal.SIGTERM
         self._preparing = trio.CancelScope()
         self._not_restored: NotRestored | None = None
+        self._stdin: bytes | None = None
+        """The server's configuration from standard input, if a trial load has consumed that."""
 
     async def run(self) -> int:
         """Run the server to its end; the exit status."""
@@ -128,18 +132,21 @@ class Supervisor:
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
             try:
                 with self._preparing:
+                    self._not_restored = await self._restore(sentinels)
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
                     position = await position_note(plan.conf, saw_exit=saw_exit, is_master=master is None)
                     carried, now_s = await carried_count(plan.conf), int(time.time())
+                    is_restored = is_installed(plan.conf)  # also if it was stopped cleanly while it loaded the backup
                     notes = Title(
                         position=position,
                         carried=carried if position and position.marker is None else None,
                         flushing=flushing_note(plan.conf, now_s),
                         unrestored=self._not_restored.note if self._not_restored else None,
+                        restored_start_s=now_s if is_restored else None,
                         relay_port=plan.relay_port or None,
                     )
-                    notes = notes.with_clean_start(now_s) if was_clean else notes
+                    notes = notes.with_clean_start(now_s) if was_clean and not is_restored else notes
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -149,10 +156,13 @@ class Supervisor:
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
-                self._server = server = await start_server(with_master(plan.words, master, plan.conf, notes))
+                words = with_master(plan.words, master, plan.conf, notes)
+                self._server = server = await start_server(words, self._stdin)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START
+            if notes.restored_start_s is not None:
+                nursery.start_soon(self._follow_restored_load)
             if self._not_restored is not None:
                 nursery.start_soon(withdraw_restore_note, sentinels, plan.conf)
             if plan is not configured:
@@ -176,12 +186,28 @@ class Supervisor:
             await self._see_to_replacement()
         return status_of(code)
 
+    async def _restore(self, sentinels: Sentinels) -> NotRestored | None:
+        conf, log = self._plan.conf, self._log
+        standing = partial(wait_standing, sentinels, conf, log)
+        restore = Restore(
+            name=sentinels.name, conf=conf, log=log, wait_standing=standing, why_unloadable=self._try_load
+        )
+        return await restore.run()
+
+    async def _try_load(self, progress: Progress) -> str:
+        plan = self._plan
+        remove_duplicates(plan.words, self._log)
+        if "-" in arguments(plan.words):
+            self._stdin = await read_stdin()
+        return await why_unloadable(plan.words, self._stdin, staged(plan.conf), plan.servers, progress)
+
+    async def _follow_restored_load(self) -> None:
+        await Progress("Loading the backup", self._log).follow_load(self._plan.conf.here, self._plan.servers)
+        self._log(Level.NOTICE, "Loaded the backup. 'trio-sentinel status' shows when the replicas have copied it")
+
     async def _prepare(self, sentinels: Sentinels) -> Address | None:
         """Get the server's files ready. Returns its master, like `find_master`. Raises StartupError."""
         plan, conf = self._plan, self._plan.conf
-        if exists(conf, BACKUP_FILE):
-            standing = await wait_standing(sentinels, conf, self._log)
-            self._not_restored = restore_backup(sentinels.name, conf, standing, self._log)
         master = await find_master(sentinels, conf, plan.failover_timeout_s, self._log, starting=True)
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
@@ -261,7 +287,8 @@ class Supervisor:
             async with move_on_when(server.wait):
                 await shutdown.insist(server.terminate)  # a second SIGINT would skip the last save
             code = await server.wait()
-            note_stop(self._plan.conf, is_clean=code == 0 and shutdown.is_appending, is_in_sync=shutdown.is_in_sync)
+            is_clean = code == 0 and shutdown.is_appending
+            note_stop(self._plan.conf, is_clean=is_clean, is_in_sync=shutdown.is_in_sync, is_master=shutdown.is_master)
             await end_drain(sentinels, plan.conf)
         return code
 
@@ -274,8 +301,7 @@ class Supervisor:
 
 
 def _with_aof(plan: Plan) -> Plan:
-    at = len(plan.words) - (plan.words[-1] == "-")
-    words = [*plan.words[:at], "--appendonly", "yes", *plan.words[at:]]
+    words = with_options(plan.words, ["--appendonly", "yes"])
     return evolve(plan, words=words, conf=evolve(plan.conf, appendonly=True))
 
 

@@ -292,6 +292,21 @@ def test_a_master_that_restarts_with_less_and_stays_is_reported(now: dict[str, o
     assert after(kit, old_master(500, run_id=RESTARTED, replid="C", **now)).amount.startswith(amount)
 
 
+@pytest.mark.parametrize(
+    ("noted_at_s", "expected"), [(5000, (file_starts.RESTORED, "unknown")), (1000, (file_starts.MAY_BE_CUT, "at-risk"))]
+)
+def test_a_restore_is_reported_as_one_unless_the_note_is_of_an_earlier_process(noted_at_s: int, expected) -> None:
+    kit = given(replicas=0)
+    kit.info(MASTER, old_master(90_000, uptime_ms=60_000))
+    kit.info(MASTER, again := old_master(500, run_id=RESTARTED, replid="C", aof_bytes=77))
+    (observed,) = kit.engine.observations.masters.values()
+    start = observed.servers[MASTER].file_start
+    assert start is not None
+    start.started_at_s, start.title = 5000, f"{{title}} restored={noted_at_s}"
+    loss = after(kit, again)
+    assert (loss.why, loss.confirmed) == expected
+
+
 def test_a_master_that_changes_its_id_for_its_first_replica_has_lost_nothing() -> None:
     kit = given()
     kit.info(MASTER, old_master(0))

@@ -18,7 +18,8 @@ from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import data_files, server_conf
 from trio_sentinel.serve.data_files import note_stop, saved_data
-from trio_sentinel.serve.prepare import prepare_files, restore_backup
+from trio_sentinel.serve.prepare import prepare_files
+from trio_sentinel.serve.restore.steps import Restore
 from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.serve.server_conf import ServerConf
@@ -48,6 +49,24 @@ def prepare(conf: ServerConf) -> None:
     trio.run(lambda: prepare_files(conf, lambda level, text: None, is_master=True))
 
 
+def restore(
+    conf: ServerConf, *standings: Standing | Address, problem: str = "", log: list[str] | None = None
+) -> NotRestored | None:
+    """The sentinels report `standings` and then a pause, and the trial load finds `problem`."""
+    answers, lines = iter(standings), [] if log is None else log
+
+    async def standing() -> Standing | Address:
+        return next(answers, PAUSED)
+
+    async def load(_: object) -> str:
+        return problem
+
+    def write(level: object, text: str) -> None:
+        lines.append(text)
+
+    return trio.run(Restore(name="m", conf=conf, log=write, wait_standing=standing, why_unloadable=load).run)
+
+
 def test_which_files_count(conf: ServerConf) -> None:
     assert not saved_data(conf).any
     Path(conf.dump).write_bytes(EMPTY)
@@ -71,7 +90,7 @@ def test_a_dump_becomes_the_append_only_file_if_there_is_none(conf: ServerConf) 
 
 def test_a_compressed_backup_is_restored_but_not_as_an_append_only_file(conf: ServerConf, tmp_path: Path) -> None:
     (tmp_path / "restore.rdb").write_bytes(COMPRESSED)
-    assert restore_backup("m", evolve(conf, appendonly=False), PAUSED, lambda level, text: None) is None
+    assert restore(evolve(conf, appendonly=False)) is None
     assert saved_data(conf) == Saved(history="7" * 40, offset=101)
     with pytest.raises(StartupError, match="is compressed"):
         prepare(conf)
@@ -135,7 +154,7 @@ def test_the_files_of_another_server_in_the_same_directory_stay(conf: ServerConf
     Path(second.dump).write_bytes(dump())
     prepare(second)
     (tmp_path / "restore.rdb").write_bytes(dump())
-    restore_backup("m", second, PAUSED, lambda level, text: None)
+    restore(second)
     assert saved_data(conf) == Saved(is_log=True)
 
 
@@ -144,7 +163,7 @@ def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp
     write_aof(conf)
     Path(conf.dump).write_bytes(EMPTY)
     (tmp_path / "restore.rdb").write_bytes((backup := dump(-3600)) + delimiter)
-    restore_backup("m", conf, PAUSED, lambda level, text: None)
+    restore(conf)
     prepare(conf)
     assert (tmp_path / "force-master.signal").exists(), "the first start may crash"
     assert Path(conf.aof_file).read_bytes() == backup
@@ -169,7 +188,7 @@ def test_a_backup_that_cannot_be_restored_now_is_never_restored(
     write_aof(conf)
     (tmp_path / "restore.rdb").write_bytes(backup)
     log: list[str] = []
-    restore_backup("m", conf, standing, lambda level, text: log.append(text))
+    restore(conf, standing, log=log)
     assert reason in log[0]
     assert {path.name for path in tmp_path.iterdir()} == {"appendonlydir", "restore.rdb.ignored"}
 
@@ -195,7 +214,7 @@ def test_a_stop_is_clean_until_the_next_start_and_while_the_files_are_unchanged(
 def test_a_backup_that_cannot_be_read_is_not_called_incomplete(conf: ServerConf, tmp_path: Path) -> None:
     (tmp_path / "restore.rdb").mkdir()  # root may read any file
     log: list[str] = []
-    assert restore_backup("m", conf, PAUSED, lambda level, text: log.append(text)) is NotRestored.UNREADABLE
+    assert restore(conf, PAUSED, log=log) is NotRestored.UNREADABLE
     assert "was NOT done" in log[0] and "cannot read it: Is a directory" in log[0]
 
 

@@ -191,7 +191,7 @@ class Loss(Struct, frozen=True, kw_only=True):
     pending: bool = False
     """The server is down. Another report follows if it is resynchronised."""
     suspected: bool = True
-    """False if the server has exited, and the master has every write that it was seen to have."""
+    """False if the server has exited, and the master has every write that it was seen to have; or for a restore."""
     why: str = ""
     """Why the amount is not known, or why nothing was lost."""
     salvaged: str = ""

@@ -5,6 +5,7 @@
 | ``position`` | ``serve`` | at a start | at the next start |
 | ``stopped`` | ``serve`` | at a start | at the next start |
 | ``unrestored`` | ``serve`` | at a start | at the next start, or when the backup is deleted |
+| ``restored`` | ``serve`` | at a start | at the next start |
 | ``relay`` | ``serve`` | at a start | at the next start |
 | ``carried`` | ``serve`` | at a start | at the next start |
 | ``flushes`` | ``serve`` | at a start, and when the settings change | at the next start |
@@ -44,6 +45,8 @@ class Title(Struct, frozen=True):
     """When the server was started with files exactly as a clean shutdown left them, by its own clock."""
     unrestored: str | None = None
     """Why a backup was not restored (``restores.py``)."""
+    restored_start_s: int | None = None
+    """When the server was started from a backup, by its own clock."""
     relay_port: int | None = None
     carried: Marker | None = None
     """The end of the file before a rewrite moved its last marker into the base file."""
@@ -164,6 +167,7 @@ NOTES: Final = (
     Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position),
     Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format),
     Note("unrestored", "unrestored", Lifetime.PROCESS, "([a-z]{1,16})", str),
+    Note("restored", "restored_start_s", Lifetime.PROCESS, _N, int),
     Note("relay", "relay_port", Lifetime.PROCESS, "([0-9]{1,5})", int),
     Note("carried", "carried", Lifetime.PROCESS, rf"{_N}:{_N}:{_N}\+{_N}", _parse_carried, _render_carried),
     Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing),

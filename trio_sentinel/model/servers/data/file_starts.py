@@ -33,6 +33,8 @@ OF_A_FLUSHED_REPLICA: Final = "a restarted replica was promoted, and the old mas
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
+RESTORED: Final = "an operator restored a backup, which replaced all data"
+SET_ASIDE: Final = "serve has moved any previous files to replaced-TIME/ in the data directory (see its log)"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
 IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
 
@@ -88,6 +90,9 @@ def has_all_data(s: Situation, master: Master, observed: ServerObservation, star
 def may_be_cut(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
     """The report on the last master, after this server has become the master with a file that may lack writes."""
     own = start.writer == observed.address
+    if (restored_at_s := _notes(start).restored_start_s) is not None and is_of_this_start(start, restored_at_s):
+        loss = Loss(verdict="unknown", replid=start.entry.replid, epoch=start.entry.epoch, where=SET_ASIDE)
+        return replace(loss, why=RESTORED, suspected=False)
     if is_complete(start) and not is_clean(start):
         is_kept = _covers_a_witness(s, master, start)
         loss = Loss(verdict="unknown", replid=start.entry.replid, epoch=start.entry.epoch, where=IN_FILES)

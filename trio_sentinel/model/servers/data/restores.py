@@ -16,6 +16,9 @@ class NotRestored(enum.Enum):
     UNREADABLE = "serve could not read the file"
     INCOMPLETE = "it is not a complete RDB file"
     COMPRESSED = "it is compressed, and must be a plain RDB file for this server"
+    UNLOADABLE = "the server could not load it"
+    UNPREPARED = "serve could not prepare its files, as when the disk is full"
+    INTERRUPTED = "serve was stopped or killed while it checked the file"
 
     @property
     def note(self) -> str:

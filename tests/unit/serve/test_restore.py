@@ -1,0 +1,136 @@
+"""The steps of a restore, and what the next start makes of each interruption. The trial load is a fake."""
+
+from __future__ import annotations
+
+import errno
+import os
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+
+import pytest
+from attrs import evolve
+
+from tests.unit.serve.fakes import ME, OTHER
+from tests.unit.serve.test_data_files import EMPTY, PAUSED, dump, prepare, restore, write_aof
+from trio_sentinel.errors import StartupError
+from trio_sentinel.model.servers.data.restores import NotRestored
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve import data_files, server_conf
+from trio_sentinel.serve.restore import files
+from trio_sentinel.serve.rules import Standing, Start, Vote, next_step
+from trio_sentinel.serve.saved import Saved
+from trio_sentinel.serve.server_conf import ServerConf
+
+BACKUP = dump(-3600)
+
+
+class Killed(Exception):
+    pass
+
+
+def stopped_master(directory: Path, appendonly: str = "yes") -> ServerConf:
+    directory.mkdir(exist_ok=True)
+    conf = conf_in(directory, appendonly)
+    write_aof(conf)
+    Path(conf.dump).write_bytes(EMPTY)
+    data_files.note_stop(conf, is_clean=True, is_master=True)
+    (directory / "restore.rdb").write_bytes(BACKUP)
+    return conf
+
+
+def conf_in(directory: Path, appendonly: str = "yes") -> ServerConf:
+    return server_conf.read(["redis-server", "--dir", str(directory), "--appendonly", appendonly], lambda _: [])
+
+
+def data_in(directory: Path) -> dict[str, bytes]:
+    return {
+        path.name: path.read_bytes() for path in (directory / "dump.rdb", *data_files.aof_files(conf_in(directory)))
+    }
+
+
+def restore_until(conf: ServerConf, step: int, error: Exception) -> bool:
+    """Let the file operation with this number fail. Returns whether there was one."""
+    calls = count()
+
+    def failing(real):
+        def call(*arguments, **options):
+            if next(calls) == step:
+                raise error
+            return real(*arguments, **options)
+
+        return call
+
+    with pytest.MonkeyPatch.context() as patch, suppress(Killed, StartupError):
+        for name in ("rename", "replace", "unlink", "mkdir", "rmdir", "truncate", "fsync"):
+            patch.setattr(os, name, failing(getattr(os, name)))
+        restore(conf)
+    return next(calls) > step
+
+
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+@pytest.mark.parametrize("error", [Killed(), OSError(errno.ENOSPC, "No space")], ids=["killed", "disk full"])
+def test_a_failure_at_any_step_leaves_all_previous_data_or_the_whole_backup(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, appendonly: str, error: Exception
+) -> None:
+    monkeypatch.setattr(os, "fsync", lambda _: None)
+    outcomes = set()
+    for step in count():
+        conf = stopped_master(directory := tmp_path / str(step), appendonly)
+        previous = data_in(directory)
+        if not restore_until(conf, step, error):
+            break
+        restore(conf, OTHER)  # a refusal must not leave half of it either
+        prepare(conf)
+        outcomes.add(files.is_installed(conf))
+        if files.is_installed(conf):
+            assert [*data_in(directory).values()] == [BACKUP] * (1 + conf.appendonly)
+            assert [*map(data_in, directory.glob("replaced-*"))] == [previous]
+        else:
+            assert data_in(directory) == previous and (directory / "restore.rdb.ignored").read_bytes() == BACKUP
+        assert not [*directory.rglob("*.restoring*")]
+    assert outcomes == {False, True}
+
+
+def test_only_a_rejected_backup_leaves_the_stop_clean(tmp_path: Path) -> None:
+    conf = stopped_master(tmp_path)
+    assert restore(conf, problem="Wrong RDB checksum") is NotRestored.UNLOADABLE
+    assert data_files.was_stop_as_master(conf)
+    (tmp_path / "restore.rdb.ignored").rename(tmp_path / "restore.rdb")
+    assert restore(conf) is None and not data_files.was_stop_clean(conf)
+
+
+def test_nothing_is_restored_if_the_pause_ends_during_the_check(tmp_path: Path) -> None:
+    assert restore(stopped_master(tmp_path), PAUSED, evolve(PAUSED, paused=False)) is NotRestored.UNPAUSED
+
+
+@pytest.mark.parametrize("standing", [PAUSED, OTHER], ids=["restored", "rejected"])
+def test_repeating_it_overwrites_no_earlier_data(tmp_path: Path, standing: Standing | Address) -> None:
+    conf, backups = stopped_master(tmp_path), [dump(-100), dump(-200), dump(-300)]
+    previous = data_in(tmp_path)
+    for backup in backups:
+        (tmp_path / "restore.rdb").write_bytes(backup)
+        restore(conf, standing)
+    assert {path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} >= {*backups, *previous.values()}
+
+
+def test_a_later_process_ends_the_record_of_a_stop_as_master(tmp_path: Path) -> None:
+    data_files.note_start(conf := stopped_master(tmp_path))
+    assert not data_files.was_stop_as_master(conf)
+    data_files.note_stop(conf, is_clean=True)
+    assert not data_files.was_stop_as_master(conf)
+
+
+def test_a_durable_master_continues_only_if_no_election_can_have_replaced_it() -> None:
+    paused, vote = evolve(PAUSED, durable=1), Vote(master=ME, sentinels=3, durable=True)
+
+    def is_master(standing: Standing, *votes: Vote, continues: bool = True) -> bool:
+        step = next_step(standing, Saved(), votes=votes, continues=continues, now_s=0, since_s=None, timeout_s=60)
+        return step == Start(master=None)
+
+    assert is_master(paused, vote, vote)
+    assert not is_master(paused, vote, vote, continues=False)
+    assert not is_master(paused, vote)
+    assert not is_master(paused, vote, evolve(vote, leader_epoch=1))
+    assert not is_master(evolve(paused, failing_over=True), vote, vote)
+    assert not is_master(evolve(paused, paused=False), vote, vote)

@@ -1,0 +1,1 @@
+"""Restoring a backup before the server starts (docs/backup.md)."""
