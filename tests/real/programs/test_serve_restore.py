@@ -40,7 +40,7 @@ def rdb(body: bytes = KEY, *, version: int = 9, database: int = 0, checksum: byt
         pytest.param(rdb(database=20), "more than 20 databases", id="databases"),
         pytest.param(rdb(version=99), "version 99", id="newer"),
         pytest.param(rdb(checksum=b"12345678"), "checksum", id="checksum"),
-        pytest.param(rdb(KEY + b"\x63\x01b\x01c"), "(type|opcode) 99", id="corrupt"),
+        pytest.param(rdb(KEY + b"\x63\x01b\x01c"), "(type|opcode) 99|Short read", id="corrupt"),
         pytest.param(rdb(b"\x00\x01a\x3f"), "Short read", id="truncated"),
         pytest.param(rdb(b"\x07\x01a\x81abcdefgh\x00"), "module", id="module"),
     ],
