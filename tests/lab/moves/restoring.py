@@ -20,7 +20,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 import redis
-from redis.backoff import NoBackoff
+from redis.backoff import ConstantBackoff, NoBackoff
 from redis.retry import Retry
 
 from tests.lab.harness.generated import NAME, WRITE_PORT, Generated, Host, open_generated
@@ -41,7 +41,8 @@ def megabyte(number: int) -> dict[str, bytes]:
 
 def client_of(site: Generated, host: Host, port: int = SERVER_PORT, timeout_s: float = LIMIT_S) -> redis.Redis:
     login = {"username": "app", "password": site.password("app"), "ssl": True, "ssl_ca_certs": str(site.ca)}
-    return redis.Redis(host.address, port, protocol=2, socket_timeout=timeout_s, retry=Retry(NoBackoff(), 0), **login)
+    retry = Retry(ConstantBackoff(0.1), 1)  # a flood of TLS handshakes would slow the restore down
+    return redis.Redis(host.address, port, protocol=2, socket_timeout=timeout_s, retry=retry, **login)
 
 
 def operate(site: Generated, *words: str) -> str:
