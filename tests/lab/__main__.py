@@ -48,6 +48,7 @@ SCENARIOS = {
     "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
     "import": Scenario("moves.importing", "as root: a running deployment moves to one from init without data loss"),
     "restore": Scenario("moves.restoring", "as root: the progress, downtime and memory of restoring a backup"),
+    "import-sizes": Scenario("moves.import_sizes", "as root: the time and memory of imports of several sizes"),
     "sites": Scenario("sites.run", "as root: two sites, and the manual change from one to the other"),
     "upgrade": Scenario(
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False

@@ -27,7 +27,7 @@ from trio_sentinel.model.values import (
     RunId,
 )
 from trio_sentinel.wire import marker
-from trio_sentinel.wire.replies import ErrorReply, Reply
+from trio_sentinel.wire.replies import KEPT_IN_ARRAY, ErrorReply, Reply
 
 MAX_REPLICAS: Final = 1024
 """At most this many lines about replicas are read in one INFO, usable or not."""
@@ -39,6 +39,8 @@ MAX_TEXT: Final = 128
 MAX_UNUSABLE: Final = 4
 """At most this many replicas without a usable address are named."""
 MAX_DENIAL: Final = 256
+MAX_SETTING: Final = KEPT_IN_ARRAY - 1
+"""The reader may have truncated a longer value. A process title with all its notes has several hundred bytes."""
 MAX_HELLO: Final = 2048  # bytes; redis-sentinel sends at most 1069. Hellos are cached, so they must be short
 
 _HOST: Final = re.compile(rb"[0-9A-Za-z._:%-]{1,255}")
@@ -413,7 +415,7 @@ def setting(reply: Reply) -> tuple[str, str, str] | None:
     if isinstance(reply, ErrorReply):
         return None if reply.text.startswith(b"EXECABORT") else ("", "", ping_text(reply))
     if isinstance(reply, list) and len(reply) == 2 and isinstance(reply[0], bytes) and isinstance(reply[1], bytes):
-        value = _text(reply[1])
+        value = reply[1][:MAX_SETTING].decode("utf-8", "replace")
         return (_text(reply[0]), value, "") if value.encode() == reply[1] else None
     return None
 

@@ -39,7 +39,6 @@ def test_a_note_is_added_read_and_removed_without_touching_other_text(own: str, 
     assert replace(found, **{field: None}).render() == f"{own} more"
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a sentinel ignores a setting of more than 255 bytes")
 def test_a_sentinel_reads_the_title_of_a_detached_server_with_large_offsets() -> None:
     title = (
         b"{title} {listen-addr} {server-mode} unfenced=0,10,10 position=3:4715000+3807000,whole"

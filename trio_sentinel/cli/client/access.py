@@ -209,9 +209,9 @@ def ask(command: Command, given: argparse.Namespace) -> int:
 
 def ask_groups(command: GroupsCommand, given: argparse.Namespace, *, endless: bool = False) -> int:
     """Run it once, with all groups that it concerns; the exit status. People end an `endless` one with Ctrl-C."""
+    from trio_sentinel.adapters.signals import interruptible
     from trio_sentinel.cli.client.groups import group_of
     from trio_sentinel.cli.client.run import refuse, run
-    from trio_sentinel.cli.client.signals import interruptible
     from trio_sentinel.cli.screens.page import safe
     from trio_sentinel.client.connection import NoAnswer
 

@@ -80,8 +80,9 @@ async def report(target: Target, source: Source, *, ignores_modules: bool) -> li
         say(f"Settings and users are not copied. {target.name} differs from {source.address}:")
         say("\n".join(f"  - {one.text}" for one in findings))
     if new and (lines := inventory_lines(findings, old, new[0])):
-        say(f"To match the old master, add this to [masters.{target.name}] in the inventory, and run init and install:")
+        say(f"To match the old master, add this to [masters.{target.name}] in the inventory:")
         say("\n".join(f"    {line}" for line in lines))
+        say("Then run init, and install.sh on each host (docs/migrating.md).")
     if denied := [name for name, told in (("CONFIG GET", old.settings), ("ACL LIST", old.acl)) if not told]:
         say(f"The comparison is incomplete, because {source.address} does not accept {' or '.join(denied)}.")
     return [one.text for one in findings if one.blocks]
@@ -139,7 +140,9 @@ def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_m
         return Finding(f"Clients need new credentials if they authenticate as: {fields['users']}")
     if (name := fields.get("setting")) is not None:
         return _setting(name, fields["its"], fields["wanted"], lines[name])
-    return Finding(reason.text.replace("the master", "the old master"))
+    if (name := fields.get("module")) is not None:
+        return Finding(f"The version of the module {name}: {fields['wanted']} (old), {fields['its']} (new)")
+    return Finding(f"These users have other permissions: {fields['users']}" if "users" in fields else reason.text)
 
 
 def _setting(name: str, its: str, wanted: str, line: str) -> Finding:

@@ -13,7 +13,7 @@ from typing import Final
 
 import trio
 
-from trio_sentinel.cli.client.signals import interruptible
+from trio_sentinel.adapters.signals import interruptible
 from trio_sentinel.cli.importing import comparison, old_deployment, servers
 from trio_sentinel.cli.importing.output import alert, say
 from trio_sentinel.cli.importing.source import Source, changes, fence, is_fenced

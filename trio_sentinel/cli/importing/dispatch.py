@@ -61,7 +61,7 @@ async def check(target: Target, source: Source, *, ignores_modules: bool) -> Non
             source.check_fence(facts.old, is_readable=facts.is_fenced is not None)
         except Unusable as error:
             say(f"For the cutover: {error}")
-    say(describe(facts).replace("without --finish", "without --check"))
+    say(describe(facts))
 
 
 def _choose(facts: Facts, request: Request) -> Action:

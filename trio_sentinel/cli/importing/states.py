@@ -171,7 +171,7 @@ _ONLY_COPY: Final = (
 _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
     State.EMPTY: (
         "{name} is empty, and is not copying another server. {writes}",
-        "To start the copy, repeat the command without --finish",
+        "To start the copy, repeat the command without --finish or --check",
     ),
     State.OCCUPIED: (
         "{name} is not copying another server. It has {keys}, which a copy of {source} would erase.",
@@ -192,7 +192,8 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
     ),
     State.SOURCE_MOVED: (
         "{name} is copying {copied}, not {source}. {writes}",
-        "To copy {source} instead, repeat the command without --finish. That erases any write that {source} lacks",
+        "To copy {source} instead, repeat the command without --finish or --check.",
+        "That erases any write that {source} lacks",
     ),
     State.SOURCE_UNRELATED: (
         "{name} has {keys} from {copied}, and {source} has an unrelated replication ID. Check the address.",

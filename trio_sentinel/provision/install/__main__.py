@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import argparse
-import signal
 import sys
 from collections.abc import Awaitable, Callable
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 import trio
 
+from trio_sentinel.adapters.signals import interruptible
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install.installer import install, stop
 from trio_sentinel.terminal import print_error
@@ -20,15 +19,8 @@ from trio_sentinel.terminal import print_error
 async def until_signal(work: Callable[[], Awaitable[None]]) -> None:
     """Raises KeyboardInterrupt after a signal, but only where `work` waits: never among the writes of the files, or
     between the stop and the start of a service."""
-    token = trio.lowlevel.current_trio_token()
-    with trio.CancelScope() as scope, ExitStack() as handlers:
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
-            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-                before = signal.signal(number, lambda *_: token.run_sync_soon(scope.cancel))
-                handlers.callback(signal.signal, number, before)
+    with interruptible():
         await work()
-    if scope.cancelled_caught:
-        raise KeyboardInterrupt
 
 
 def main() -> int:
