@@ -203,7 +203,7 @@ def test_replicas_that_refuse_the_login_of_doctor_may_still_replicate() -> None:
     assert codes(preflight.about_durable_mode(MM, [alone, *locked], 1)) == ["not-writable"]
 
 
-@pytest.mark.parametrize(("note", "found"), [("", ["no-marker"]), (" position=base+0", [])])
+@pytest.mark.parametrize(("note", "found"), [("", ["no-marker"]), (" position=base+0", []), (" relay=9379", [])])
 def test_eviction_of_the_marker_is_announced_unless_serve_reads_the_files(note: str, found: list[str]) -> None:
     cache = Profile(maxmemory=10**9, eviction_policy="allkeys-lfu", appendonly=True)
     servers = [

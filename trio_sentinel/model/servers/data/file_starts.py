@@ -65,8 +65,7 @@ def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
 def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Collection[str]) -> bool:
     """Whether the master may evict the marker, and nothing would read it from the files. ``serve`` does, from Redis 7
     on, and leaves a note in the title of each replica."""
-    notes = map(Title.parse, titles)
-    is_unserved = len(titles) > 1 and all(one.position is None and one.clean_start_s is None for one in notes)
+    is_unserved = len(titles) > 1 and not any(Title.parse(one).is_from_serve for one in titles)
     has_files = any(one.appendonly for one in profiles)
     return master.evicts_new_keys and ((has_files and is_unserved) or any(one.has_one_aof for one in profiles))
 
