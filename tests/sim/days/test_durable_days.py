@@ -8,7 +8,7 @@ from attrs import evolve
 from tests.sim.days.scripted import CRASH, a_day, sides
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached
-from trio_sentinel.sim.days.common import day_of
+from trio_sentinel.sim.days.common import APPENDFSYNC, day_of
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import judge_seed
@@ -47,8 +47,15 @@ def test_the_only_server_that_accepts_new_connections_becomes_the_master() -> No
     assert side.play(lambda side: side.is_settled or side.quiet_ms > 600_000).is_writable
 
 
+@pytest.mark.long
+def test_a_firewalled_master_is_replaced_once_its_restarted_replica_has_loaded() -> None:
+    """Loading 7.7 GB and copying it take minutes."""
+    side = Side(day_of(9501843, "durable"), "durable")
+    outcome = side.play(lambda side: side.is_settled or side.quiet_ms > 600_000)
+    assert (outcome.is_writable, outcome.report.broken) == (True, None)
+
+
 ENDLESS_WAITS = {
-    9501843: "a firewalled master stays, because markers are read only once it is down",
     9500892: "one of three hosts is dead, and the leader promotes its own firewalled server",
     9500321: "a replica that has just resynchronised cannot be compared with a restarted one's file",
     9500498: "the client times out in a stall, and cannot reconnect to a master at maxclients",
@@ -91,6 +98,15 @@ def test_without_flushing_a_master_that_only_one_sentinel_reaches_is_not_given_u
     state, observations = sentinel.engine.state, sentinel.engine.observations
     incident = outlook(state, observations, state.masters["mymaster"], sentinel.clock_ms()).incident
     assert incident.step.startswith("Check the firewall of 10.0.0.1:6379")
+
+
+@pytest.mark.parametrize("appendfsync", ["always", "everysec"])
+def test_restarted_replicas_replace_a_firewalled_master_only_with_flushed_files(appendfsync: str) -> None:
+    firewall = Fault(kind=Kind.NO_CONNECTIONS, role=Role.MASTER, after_ms=100)
+    day = a_day(firewall, evolve(CRASH, role=Role.REPLICAS, after_ms=5000)).under("durable")
+    side = Side(evolve(day, options=evolve(day.options, dump_ms=APPENDFSYNC[appendfsync])), "durable")
+    outcome = side.play(lambda side: side.quiet_ms > 40_000)
+    assert (outcome.is_writable, outcome.report.broken, outcome.lost_at_ms) == (appendfsync == "always", None, ())
 
 
 def test_a_full_master_makes_room_for_its_replicas() -> None:

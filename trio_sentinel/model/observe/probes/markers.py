@@ -7,6 +7,7 @@ from typing import Final
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, ReadMarker, WriteMarker
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.observe.probes import new_connections
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.durable import detach_address, fence, markers, membership
@@ -44,7 +45,7 @@ def read(s: Situation, master: Master, observed: ServerObservation, effects: lis
     """Ask for the marker of each dataset that a server reports while an election may compare it, and again while its
     count is awaited. Returns when to look again."""
     known = observed.durability
-    if not (master.s_down or detach_address.is_detached(observed)) or known.marker_asked_at is not None:
+    if not _may_be_compared(s, master, observed) or known.marker_asked_at is not None:
         return NEVER_MS
     if not (identity.is_ours(observed) and not observed.loading and markers.are_needed(s, master)):
         return NEVER_MS
@@ -62,6 +63,14 @@ def read(s: Situation, master: Master, observed: ServerObservation, effects: lis
         known.marker_asked_at = observed.point
         effects.append(ReadMarker(observed.link))
     return NEVER_MS
+
+
+def _may_be_compared(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """A master that accepts no new connections is marked as down only after a forecast has found a successor among its
+    replicas. So that forecast needs their markers as the election does."""
+    if master.s_down or detach_address.is_detached(observed):
+        return True
+    return not observed.is_configured_master and new_connections.are_failing(s, master)
 
 
 def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:

@@ -18,17 +18,23 @@ from trio_sentinel.model.state import Master
 
 def reconnect(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """It runs after each INFO. The connection may be the last one, so it is risked only if a failover could follow."""
-    needed = s.confirmations(master)
-    if len(observed.listed) >= needed or not (observed.is_configured_master and observed.command.open):
+    if not (observed.is_configured_master and observed.command.open and are_failing(s, master)):
         return
     is_calm = s.is_healthy(master) and master.failover is None and pause_of(s, master) is None
     is_old = s.now_ms - (observed.command.opened_at_ms or 0) > s.state.timing.min_link_reconnect_period_ms
     # A changed password is no fault of the master, and at ``maxclients`` this connection frees slots (``fence.py``).
     if not (is_calm and is_old) or observed.next_login or profile_of(observed).is_near_maxclients:
         return
-    failing = sum(_fails_to_connect(s, master, s.server(master, one)) for one in choice.reachable(s, master))
-    if failing > needed and choice.expected(s, master, master_lost=True).address is not None:
+    if choice.expected(s, master, master_lost=True).address is not None:
         effects += links.close_link(s, observed, "its replicas cannot connect to it")
+
+
+def are_failing(s: Situation, master: Master) -> bool:
+    """Whether a master lacks its W replicas, while enough servers to replace it fail to connect to it."""
+    needed = s.confirmations(master)
+    if len(s.server(master).listed) >= needed:
+        return False
+    return sum(_fails_to_connect(s, master, s.server(master, one)) for one in choice.reachable(s, master)) > needed
 
 
 def _fails_to_connect(s: Situation, master: Master, replica: ServerObservation) -> bool:
