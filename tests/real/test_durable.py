@@ -80,6 +80,29 @@ def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) 
     assert "replicaof" in master.conf()
 
 
+@pytest.mark.long
+@BOTH
+def test_a_master_that_a_switchover_has_promoted_restarts_detached(lab: Lab, flavour: Flavour) -> None:
+    servers, sentinels = fenced(lab, flavour)
+    old, new, other = servers
+    confirm(lab, old, "before")
+    copies = [one.client.info()["sync_full"] for one in servers]
+    run("switchover", "mymaster", f"127.0.0.1:{sentinels[0].port}", "--to", f"127.0.0.1:{new.port}", "--json")
+    lab.wait_until(lambda: old.follows(new) and other.follows(new), "both follow the new master")
+    lab.wait_agreement(sentinels, servers)
+    confirm(lab, new, "confirmed")
+    assert [one.client.info()["sync_full"] for one in servers] == copies
+    for one in sentinels:
+        one.stop()
+    new.kill()
+    lab.start(new)
+    assert new.client.info()["master_port"] == 0
+    for one in sentinels:
+        one.cont()
+    lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
+
+
 @BOTH
 def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour: Flavour) -> None:
     (first, confirming, lagging), sentinels = fenced(lab, flavour)

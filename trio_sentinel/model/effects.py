@@ -289,6 +289,8 @@ class Repoint(Struct, frozen=True):
     """To a master without FAILOVER whose clients are paused; answered by MasterStopped."""
     salvage: SalvagePlan | None = None
     """Save the server's diverged writes first; answered by SalvageEnded."""
+    restarts_from: Address | None = None
+    """What the server saves in its file instead of `host`:`port`."""
 
 
 class PauseWriters(Struct, frozen=True):

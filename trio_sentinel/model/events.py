@@ -729,6 +729,17 @@ class HandoverAnnounced(Struct, frozen=True, kw_only=True):
     at_ms: Millis
 
 
+class CandidatePrepared(Struct, frozen=True, kw_only=True):
+    """Durable switchover: the chosen replica was told to save a detach address for its next start. It goes on
+    replicating from `source`."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    source: Address
+    at_ms: Millis
+
+
 class MasterDemoted(Struct, frozen=True, kw_only=True):
     """Switchover without FAILOVER: the paused master was demoted. It follows the replica at `address`, which has caught
     up and is promoted next. ``subject`` is the master."""
@@ -895,6 +906,7 @@ Event: TypeAlias = (
     | ReplicaSelected
     | WritersPaused
     | HandoverAnnounced
+    | CandidatePrepared
     | MasterDemoted
     | PromotionSent
     | PromotionSeen

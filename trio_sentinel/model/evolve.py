@@ -432,6 +432,13 @@ def _replica_selected(state: SentinelState, event: e.ReplicaSelected) -> None:
     _enter_phase(_master(state, event), SendingPromotion(event.address), event.at_ms)
 
 
+def _candidate_prepared(state: SentinelState, event: e.CandidatePrepared) -> None:
+    master = _master(state, event)
+    failover = _running(master)
+    assert isinstance(failover.phase, SendingPromotion)
+    _enter_phase(master, replace(failover.phase, prepared_at_ms=event.at_ms), failover.phase_since_ms)
+
+
 def _writers_paused(state: SentinelState, event: e.WritersPaused) -> None:
     master = _master(state, event)
     failover = _running(master)
@@ -567,6 +574,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.ReplicaSelected: _replica_selected,
     e.WritersPaused: _writers_paused,
     e.HandoverAnnounced: _handover_announced,
+    e.CandidatePrepared: _candidate_prepared,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _promotion_sent,
     e.PromotionSeen: _promotion_seen,

@@ -68,6 +68,12 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
         yield HandOver(master.link(), host, event.address.port, event.handover_ms, at_once=event.caught_up)
 
 
+def _candidate_prepared(s: Situation, event: e.CandidatePrepared) -> Iterator[Effect]:
+    """The address has no epoch, because the switchover may yet succeed or fail."""
+    link = _master(s, event).link(event.address)
+    yield Repoint(link, *event.source, abort_handover=False, restarts_from=detach_address.UNASSIGNED)
+
+
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     master = _master(s, event)
     has_relay = Title.of(s.server(master).durability.settings).relay_port is not None and not event.everybody
@@ -204,6 +210,7 @@ REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
     e.CopyOrdered: _copy_ordered,
     e.MasterReinstated: _master_reinstated,
     e.FenceSet: _fence_set,
+    e.CandidatePrepared: _candidate_prepared,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _promotion_sent,
     e.PromotionPublished: _promotion_published,

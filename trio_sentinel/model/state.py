@@ -91,6 +91,8 @@ class SendingPromotion(Struct, frozen=True):
     """Coordinated: when the master was asked to pause its writers until the candidate has caught up."""
     demoted_at_ms: Millis | None = None
     """Coordinated, without FAILOVER: when the master was ordered to follow the candidate."""
+    prepared_at_ms: Millis | None = None
+    """Coordinated, in durable mode: when the candidate was told to save a detach address."""
 
 
 class WaitingForPromotion(Struct, frozen=True):

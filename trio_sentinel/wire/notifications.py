@@ -411,6 +411,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.FenceFailed: _fence_failed,
     e.WritersPaused: _not_published,
     e.HandoverAnnounced: _not_published,
+    e.CandidatePrepared: _not_published,
     e.MasterDemoted: _not_published,
     e.PromotionSent: _about_subject((NOTICE, "+failover-state-wait-promotion")),
     e.PromotionSeen: _not_published,  # not on disk yet: PromotionPublished follows

@@ -291,7 +291,10 @@ def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
     """Make the server follow another one; with `abort_handover` after FAILOVER ABORT. INFO follows."""
     abort = (("FAILOVER", "ABORT"),) if effect.abort_handover else ()
     follow = ("SLAVEOF", effect.host, str(effect.port))
-    return _role_change(renamed, (*abort, follow, ("CONFIG", "REWRITE"), *_KILL_CLIENTS), with_info=True)
+    lines = (follow, *_saved(True))
+    if (source := effect.restarts_from) is not None:
+        lines = (("SLAVEOF", source.host, str(source.port)), *_saved(True), follow)
+    return _role_change(renamed, (*abort, *lines, *_KILL_CLIENTS), with_info=True)
 
 
 def pause_writers(effect: PauseWriters, renamed: Renamed | None) -> Order:

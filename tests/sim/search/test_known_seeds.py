@@ -37,13 +37,11 @@ def test_a_run_breaks_no_property(profile: str, seed: int) -> None:
 
 
 UNREPAIRED_WITH_REAL_SAVE_DELAY = {
-    ("durable", 9500253): "without serve, a master restarts after a switchover and copies its lagging replica",
     ("durable", 9500352): "a promoted replica restarts from a dump whose replication ID no sentinel has saved",
     ("servers", 9500230): "a replica restarts as a master twice between two INFOs, and is foreign",
     ("serve", 9500411): "all servers are empty, and serve awaits one that is down because it cannot know that",
     ("durable", 9500922): "a promoted replica frees its backlog unseen, and it and the old master restart from dumps",
     ("durable", 9501106): "a promoted replica restarts from a dump whose replication ID no sentinel has saved",
-    ("durable", 9501480): "without serve, a master restarts after a switchover and copies its lagging replica",
     ("mixed", 9500063): "all sentinels lose their state during a switchover, and take the old master for a migration",
     ("mixed", 9500075): "after two missed failovers, replicas stay foreign for 3 ms beyond the switch to their master",
 }

@@ -10,9 +10,11 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.decide import notices
 from trio_sentinel.model.decide.attempt import abort, ends_ms
-from trio_sentinel.model.events import Abort, Event, MasterDemoted, PromotionSent, WritersPaused
+from trio_sentinel.model.events import Abort, CandidatePrepared, Event, MasterDemoted, PromotionSent, WritersPaused
 from trio_sentinel.model.observations import lag_bytes
 from trio_sentinel.model.reasons.reason import Reason, size, told_of
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, Master, SelectingReplica, SendingPromotion, WaitingForPromotion
@@ -63,6 +65,9 @@ def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPr
     elif phase.paused_at_ms is None:
         if _is_careful(failover) and _why_not_pause(s, master, phase.candidate):
             return
+        if _needs_preparing(s, master, phase):
+            yield from _prepare(s, master, phase.candidate)
+            return
         subject, old = s.state.subject_of_master(master), not _knows_failover(s, master)
         pause_ms = _short_pause_ms(master) if old else min(PAUSE_MS, left_ms)
         yield WritersPaused(subject=subject, pause_ms=pause_ms, everybody=old, at_ms=s.now_ms)
@@ -70,6 +75,26 @@ def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPr
         yield from _exchange_roles(s, master, phase, phase.paused_at_ms)
     else:
         yield from _order_handover(s, master, failover, phase, phase.paused_at_ms)
+
+
+def _needs_preparing(s: Situation, master: Master, phase: SendingPromotion) -> bool:
+    """Whether the candidate's file may still name the master. A durable master does not save its role, so after a
+    restart it would copy its predecessor, which can lack confirmed writes. ``serve`` overrides that line at each start.
+    A command that was sent over an earlier connection may have been lost."""
+    candidate = s.server(master, phase.candidate)
+    known = candidate.durability
+    if not (s.confirmations(master) and known.has_config_file) or Title.of(known.settings).is_from_serve:
+        return False
+    return phase.prepared_at_ms is None or phase.prepared_at_ms < (candidate.command.opened_at_ms or 0)
+
+
+def _prepare(s: Situation, master: Master, address: Address) -> Iterator[Event]:
+    """This comes before the pause, so that writers do not wait for the candidate's disk. The command breaks its link
+    for a moment, and an INFO that is in flight would seem to show that the link is back."""
+    candidate = s.server(master, address)
+    if identity.is_ours(candidate) and not (candidate.polling.in_flight or candidate.durability.as_master):
+        subject = s.state.subject_of_replica(master, address)
+        yield CandidatePrepared(subject=subject, address=address, source=candidate.replicates_from, at_ms=s.now_ms)
 
 
 def _risks_before_handover(s: Situation, master: Master, phase: SendingPromotion) -> list[Reason]:

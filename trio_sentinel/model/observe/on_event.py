@@ -399,6 +399,12 @@ def _ordered(s: Situation, event: e.PromotionSent | e.ReconfSent | e.ReconfTimed
     return iter(())
 
 
+def _candidate_prepared(s: Situation, event: e.CandidatePrepared) -> Iterator[Effect]:
+    _expect_role_change(s, event.subject.master, event.address)
+    s.observations.servers[event.subject.master, event.address].master_link_up = False  # until a later INFO shows it
+    return iter(())
+
+
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     master = s.state.masters[event.subject.master]
     observed = s.server(master)
@@ -512,6 +518,7 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.ConfigEpochAdopted: _master_reinstated,
     e.FenceSet: _fence_set,
     e.FenceFailed: _fence_failed,
+    e.CandidatePrepared: _candidate_prepared,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _ordered,
     e.ReconfSent: _ordered,

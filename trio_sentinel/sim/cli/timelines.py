@@ -246,6 +246,7 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.ReplicaSelected: lambda names, event: f"selects {names.server(event.address)}",
     e.WritersPaused: lambda names, event: f"pauses writes to {event.subject.master}",
     e.HandoverAnnounced: lambda names, event: f"{'notes' if event.length_ms else 'drops'} the notice of a switchover",
+    e.CandidatePrepared: lambda names, event: f"tells {names.server(event.address)} to save a detach address",
     e.MasterDemoted: lambda names, event: f"demotes the master in favour of {names.server(event.address)}",
     e.PromotionSent: lambda names, event: f"promotes {names.server(event.address)}",
     e.PromotionSeen: lambda names, event: f"sees {names.server(event.address)} promoted",

@@ -335,11 +335,14 @@ class FakeServer(Node):
         if isinstance(item, fx.Promote | fx.Repoint):
             if self.handing_over:
                 return
-            self.obey_replicaof(Address(item.host, item.port) if isinstance(item, fx.Repoint) else None)
+            saved = (item.restarts_from or Address(item.host, item.port)) if isinstance(item, fx.Repoint) else None
+            self.obey_replicaof(saved)
         if isinstance(item, fx.Promote) and item.keeps_clients and item.saves_role:
             self._save_config()  # the wait for the disk comes with `KillClients`
         elif isinstance(item, fx.Repoint) or item.saves_role:
             self.rewrite_config()
+        if isinstance(item, fx.Repoint) and item.restarts_from is not None:
+            self.obey_replicaof(Address(item.host, item.port))
         if isinstance(item, fx.KillClients):
             if item.keeps_clients:
                 return

@@ -21,6 +21,7 @@ Order: TypeAlias = tuple[type[fx.Effect], ServerLink, str, int]
 
 DECISIONS: frozenset[type[e.Event]] = frozenset(
     {
+        e.CandidatePrepared,
         e.MasterDemoted,
         e.MasterReinstated,
         e.ServerDetached,
@@ -95,6 +96,8 @@ def _explained(state: SentinelState, event: Any) -> Iterator[Order]:
     running = master.failover
     promoted = None if running is None else running.promoted
     match event:
+        case e.CandidatePrepared():
+            yield fx.Repoint, master.link(event.address), *event.source
         case e.MasterDemoted():
             yield _repoint(state, master.link(), event.address)
         case e.ServerDetached():

@@ -213,7 +213,9 @@ def _eager_since_ms(s: Situation, master: Master, observed: ServerObservation) -
             heard = observed.info_at_ms is not None and observed.info_at_ms >= wanted_ms
             return None if heard else running.phase_since_ms
         case SendingPromotion(candidate, paused_at_ms) if observed.address in (candidate, master.address):
-            return running.phase_since_ms if handover.awaits_catching_up(master) else paused_at_ms
+            if handover.awaits_catching_up(master):
+                return running.phase_since_ms
+            return running.phase.prepared_at_ms if paused_at_ms is None else paused_at_ms
         case WaitingForPromotion(candidate) if observed.address in (candidate, master.address):
             return running.phase_since_ms
         case ReconfiguringReplicas(_, True):
