@@ -129,6 +129,8 @@ def _run(path: Path | None, given: argparse.Namespace) -> None:
         lines = [line for each in search.found for line in _described(each)]
         lines += _summary(search, path) if one is None else _how_to_use(one).split("\n")
         print(*map(printable, lines), sep="\n", flush=True)
+    for warning in search.warnings:
+        print_error(printable(warning))
     if search.problems:
         raise _Unusable("\n".join(dict.fromkeys(search.problems)))
 
@@ -143,14 +145,17 @@ def _search(path: Path | None) -> Search:
     if path is not None:
         path.stat()
         is_enabled = search.add_sentinel(path)
+    own = len(search.problems)
     search.add_host()
+    if path is not None:  # the sentinel's user may list its salvages, and cannot read those of serve
+        search.problems, search.warnings = search.problems[:own], search.problems[own:]
     if not (is_enabled or search.found):
         search.problems.append('Salvage is not enabled: sentinel.toml has no [salvage] with dir = "..."')
     return search
 
 
 def _summary(search: Search, path: Path | None) -> Iterator[str]:
-    if search.problems:
+    if search.problems or search.warnings:
         yield "The list may be incomplete. Looked in:"
     else:
         yield "Looked in:" if search.found else "Nothing was salvaged to:"

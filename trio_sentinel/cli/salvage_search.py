@@ -28,6 +28,8 @@ class Search:
     found: list[Salvaged] = Factory(list)
     directories: list[Path] = Factory(list)
     problems: list[str] = Factory(list)
+    warnings: list[str] = Factory(list)
+    """Problems that do not change the exit status."""
 
     def add_host(self) -> None:
         """Search the directories of ``init`` and of the Helm chart, and that of each running ``serve``."""

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from attrs import field, frozen
 
-from trio_sentinel.model.records.title import TITLE_SETTING, Title
+from trio_sentinel.model.records.title import DEFAULT_TITLE, TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
@@ -27,7 +27,6 @@ FLUSHING: Final = {
     "repl-diskless-sync": "yes",  # or a replica may replace its file by a snapshot from before its last writes
 }
 """With these settings, a server's file has all that it has acknowledged. The last two are defaults."""
-TITLE: Final = "{title} {listen-addr} {server-mode}"
 
 MAX_INCLUDED: Final = 200
 """Ends a cycle of files that include each other."""
@@ -109,7 +108,7 @@ class ServerConf:
     """The single append-only file of Redis 6. Later versions move it into `aof_dir`."""
     preloads: bool = False
     """Whether Redis 8.10 or later loads a ``preload-file`` instead of its data files."""
-    title: str = TITLE
+    title: str = DEFAULT_TITLE
     """The template of the process title. CONFIG REWRITE may have saved it with the note of an earlier start."""
 
     @property
@@ -174,7 +173,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         aof_dir=path(values.get("appenddirname", "appendonlydir")),
         aof_file=path(values.get("appendfilename", "appendonly.aof")),
         preloads=bool(values.get("preload-file")),
-        title=values.get(TITLE_SETTING, TITLE),
+        title=values.get(TITLE_SETTING, DEFAULT_TITLE),
     )
 
 
@@ -197,7 +196,7 @@ def with_master(
         more += ["--replicaof", master.host, str(master.port)]
     kept, added = Title.parse(conf.title).for_next_process().render(), "" if notes is None else notes.render()
     if added or kept != conf.title:
-        more += [f"--{TITLE_SETTING}", (kept or TITLE) + added]
+        more += [f"--{TITLE_SETTING}", (kept or DEFAULT_TITLE) + added]
     if conf.daemonize:
         more += ["--daemonize", "no"]
     return with_options(words, more)

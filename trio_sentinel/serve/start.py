@@ -10,7 +10,6 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data, was_stop_as_master
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.restore.files import IGNORED_FILE
 from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
@@ -26,7 +25,13 @@ TELL_S: Final = 30.0
 
 
 async def find_master(
-    sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log, *, starting: bool = False
+    sentinels: Sentinels,
+    conf: ServerConf,
+    timeout_s: float,
+    log: Log,
+    *,
+    starting: bool = False,
+    not_restored: bool = False,
 ) -> Address | None:
     """The server to replicate from; None if this one should be the master. Waits without limit for the sentinels, and
     while a replica has more data. For one that only may have more, it waits at most `timeout_s`. A server in durable
@@ -40,7 +45,7 @@ async def find_master(
         named = standing.address if isinstance(standing, Standing) else standing
         votes = await sentinels.votes(named) if starting else None
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
-        continues = exists(conf, IGNORED_FILE) and was_stop_as_master(conf)
+        continues = not_restored and was_stop_as_master(conf)
         step = next_step(
             standing,
             saved,

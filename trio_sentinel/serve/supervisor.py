@@ -208,7 +208,14 @@ class Supervisor:
     async def _prepare(self, sentinels: Sentinels) -> Address | None:
         """Get the server's files ready. Returns its master, like `find_master`. Raises StartupError."""
         plan, conf = self._plan, self._plan.conf
-        master = await find_master(sentinels, conf, plan.failover_timeout_s, self._log, starting=True)
+        master = await find_master(
+            sentinels,
+            conf,
+            plan.failover_timeout_s,
+            self._log,
+            starting=True,
+            not_restored=self._not_restored is not None,
+        )
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)

@@ -8,7 +8,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
-from itertools import count, product
+from itertools import count, cycle, product
 
 import pytest
 import redis
@@ -30,7 +30,9 @@ BEFORE = {
     "--replace --discard-new-writes": ["", "--finish"],
 }
 """The command that is killed, and those that lead up to it."""
-SIDE_BY_SIDE = 8
+EXHAUSTIVE = os.environ.get("IMPORT_KILLS") == "all"
+"""Otherwise only the durable cutover gets every option after every step, and the other commands get one option each."""
+SIDE_BY_SIDE = 10 if EXHAUSTIVE else 3
 """A round mostly waits for hellos and for its sentinel."""
 ADVICE = re.compile(r"repeat the command (?:without |with ((?:--[a-z-]+ ?)+))")
 
@@ -69,7 +71,7 @@ class Round:
                             server.ask("SADD", "written", number)
                             self.acknowledged.append(str(number))
                             break
-                if stop.wait(0.01):
+                if stop.wait(0.03):
                     return
 
         writer = threading.Thread(target=write)
@@ -103,10 +105,10 @@ class Round:
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(("killed", "durable"), [*product(BEFORE, [1]), ("--finish", 0)])
+@pytest.mark.parametrize(("killed", "durable"), [("--finish", 0), *product(BEFORE, [1])])
 def test_the_advice_after_sigkill_ends_with_one_master_that_has_every_write(tmp_path, killed, durable):
     def play(step, option):
-        (directory := tmp_path / f"{step}{option}").mkdir()
+        (directory := tmp_path / f"{step}{option}".replace(" ", "")).mkdir()
         with open_lab(directory) as lab:
             one = Round(lab, durable)
             with one.writing(moves="--discard-new-writes" not in killed):
@@ -120,8 +122,10 @@ def test_the_advice_after_sigkill_ends_with_one_master_that_has_every_write(tmp_
 
     steps = int(play(0, killed)[0].split()[-1])
     assert steps >= 3
+    numbers, is_whole = range(1, steps + 1), EXHAUSTIVE or (killed, durable) == ("--finish", 1)
+    pairs = product(numbers, OPTIONS) if is_whole else zip(numbers, cycle(OPTIONS))
     with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
-        rounds = [*pool.map(lambda pair: play(*pair), product(range(1, steps + 1), OPTIONS))]
+        rounds = [*pool.map(lambda pair: play(*pair), pairs)]
     print(f"import {killed}: {steps} steps, {len(rounds)} rounds, {sum(writes for _, writes in rounds)} writes")
 
 

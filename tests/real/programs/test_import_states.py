@@ -117,6 +117,9 @@ def test_status_and_each_option_name_an_interrupted_cutover(lab, move, monkeypat
     move("--finish", 130, "is fenced, and refuses writes")
     move("", 3, "is fenced, and refuses writes")
     lab.wait_until(lambda: "A cutover from" in status(), "status reports the cutover", pause=1)
+    move.old.deny("info")
+    move("--abort", 3, "--source-user")
+    assert not writable(move.new)
     move.sentinel.terminate()
     move("--abort", 3, "CONFIG SET min-replicas-to-write")
 
@@ -165,6 +168,9 @@ def test_the_copy_of_a_dead_source_is_kept(lab, move):
     move("", 3, "unrelated replication ID", source=lab.server())
     move("--abort", 1)
     move("--replace", 3, "Cannot query")
+    lab.start(move.old)
+    move.old.ask("FLUSHALL")
+    move("--replace", 3, "may be the only copy")
     assert move.new.ask("EXISTS", "before") and writable(move.new)
 
 

@@ -170,6 +170,13 @@ def test_a_setting_of_an_earlier_inventory_is_not_taken_for_a_fence() -> None:
     assert servers.merged_conf(b"min-replicas-to-write 1\n", b"min-replicas-to-write 2\n").endswith(b"write 1\n")
 
 
+def test_the_record_of_an_import_survives_a_new_configuration() -> None:
+    note = b' migration=3,finished,10.0.0.11:6379,0,abcd1234"\n'
+    running = b'proc-title-template "earlier relay=9379' + note
+    assert servers.merged_conf(b"", running) == b'proc-title-template "{title} {listen-addr} {server-mode}' + note
+    assert servers.merged_conf(b"proc-title-template own\n", running).endswith(b'"own' + note)
+
+
 @pytest.mark.parametrize(
     "sign",
     [{"db3": "keys=1"}, {"connected_clients": "2"}, {"connected_slaves": "1"}, {"role": "slave"}, {"loading": "1"}],

@@ -15,6 +15,7 @@ from trio_sentinel.cli.importing.states import TABLE, Action, Facts, State, desc
 from trio_sentinel.cli.importing.target import Target
 from trio_sentinel.client.access import Unusable
 from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
+from trio_sentinel.model.records.title import Stage
 from trio_sentinel.wire.fields import Fields
 
 
@@ -66,7 +67,9 @@ async def check(target: Target, source: Source, *, ignores_modules: bool) -> Non
 
 def _choose(facts: Facts, request: Request) -> Action:
     action: Action = getattr(TABLE[state_of(facts)], request.option)
-    lacks_source = facts.problem and action not in (Action.CONFIRM, Action.ABORT)
+    # An abort must work if the source is lost, but a wrong password must not leave it fenced.
+    aborts_alone = action is Action.ABORT and (facts.is_source_gone or facts.stage is not Stage.CUTOVER)
+    lacks_source = facts.problem and not (aborts_alone or action is Action.CONFIRM)
     lacks_consent = action.discards_writes and not request.discards_writes
     if action is Action.REFUSE or lacks_source or lacks_consent or (action.erases and facts.may_be_only_copy):
         raise _refusal(facts)

@@ -57,7 +57,7 @@ class Facts:
     def may_be_only_copy(self) -> bool:
         """Whether the source has no keys, as after a restart without persistence, while imported ones exist."""
         is_emptied = bool(self.old) and not servers.keys_by_database(self.old)
-        return is_emptied and self.keys > 0 and self.stage not in (None, Stage.ABORTED)
+        return is_emptied and self.keys > 0 and self.note is not None
 
 
 def _replication_ids(info: Fields) -> set[str]:
@@ -174,7 +174,8 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
         "To start the copy, repeat the command without --finish or --check",
     ),
     State.OCCUPIED: (
-        "{name} is not copying another server. It has {keys}, which a copy of {source} would erase.",
+        "{name} is not copying another server. It has {keys}, which a copy of {source} would erase. {writes}",
+        "If clients already use {name}, keep it: their writes exist nowhere else.",
         _REPLACE,
     ),
     State.COPYING: (
@@ -212,7 +213,8 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
     State.CUTOVER_UNVERIFIED: (
         ("{name} accepts writes, but has no record of a finished cutover, so it may lack writes of {source}. {writes}"),
         "If clients already write to {name}, keep it: their writes exist nowhere else.",
-        "If not, erase its {keys} and copy again: repeat the command with --replace --discard-new-writes",
+        "If not, erase its {keys} and copy again: repeat the command with --replace --discard-new-writes.",
+        "To return to the old servers without erasing anything, use --abort --discard-new-writes",
     ),
     State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _ROLLBACK),
     State.FENCE_LOST: (

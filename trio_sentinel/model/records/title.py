@@ -34,6 +34,7 @@ from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Mark
 
 TITLE_SETTING: Final = "proc-title-template"
 """Servers before Redis 6.2 do not have it."""
+DEFAULT_TITLE: Final = "{title} {listen-addr} {server-mode}"
 
 
 class Stage(enum.StrEnum):

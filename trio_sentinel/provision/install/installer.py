@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 import msgspec
+import trio
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.state_dir import OPERATOR, STATE
@@ -58,7 +59,9 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
         with suppress(NoAnswer):
             refuse_full_memory(settings[service.master], await live.info(Address(plan.host, service.ports[0])))
     files = await _files(folder, plan, settings, live)
-    check_files(files, has_haproxy=any(one.kind == "haproxy" for one in wanted))
+    has_haproxy = any(one.kind == "haproxy" for one in wanted)
+    await trio.to_thread.run_sync(lambda: check_files(files, has_haproxy=has_haproxy))
+    await trio.lowlevel.checkpoint()  # Ctrl-C during the checks must end the run before it changes anything
     await _free_ports(plan.host, wanted, record)
 
     if record.previous is not None:

@@ -6,12 +6,15 @@ import os
 import pwd
 import re
 import shutil
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
-from trio_sentinel.model.records.title import TITLE_SETTING
+from trio_sentinel.model.records.title import DEFAULT_TITLE, TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
@@ -19,6 +22,7 @@ from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import system
 from trio_sentinel.wire.fields import info_fields
+from trio_sentinel.wire.lexer import Unbalanced, quoted, split_line
 
 PROGRAMS: Final = ("valkey-server", "redis-server")
 PACKAGED_UNITS: Final = ("valkey-server.service", "redis-server.service", "valkey.service", "redis.service")
@@ -60,8 +64,18 @@ def merged_conf(generated: bytes, running: bytes) -> bytes:
     """The `generated` configuration, with the role and the fence from the one that the server last ran with. Other
     values of the fence's settings came from an earlier inventory, and must not override this one."""
     found = dict(SET_BY_SENTINELS.findall(running.decode("latin-1")))
-    kept = (name for name in found if name == "replicaof" or fence.is_fence(found))
-    return generated + "".join(f"{name} {found[name]}\n" for name in kept).encode("latin-1")
+    kept = {name: value for name, value in found.items() if name == "replicaof" or fence.is_fence(found)}
+    # Without the record of a finished import, a repeated import command could erase the data.
+    if TITLE_SETTING not in kept and (note := _title_in(running).migration) is not None:
+        kept[TITLE_SETTING] = quoted(replace(_title_in(generated), migration=note).render()).decode()
+    return generated + "".join(f"{name} {value}\n" for name, value in kept.items()).encode("latin-1")
+
+
+def _title_in(conf: bytes) -> Title:
+    value = dict(SET_BY_SENTINELS.findall(conf.decode("latin-1"))).get(TITLE_SETTING, "")
+    with suppress(Unbalanced, IndexError):
+        return Title.parse(split_line(value.encode("latin-1"))[0].decode(errors="surrogateescape"))
+    return Title(DEFAULT_TITLE)
 
 
 async def unused_packaged_unit() -> str | None:
