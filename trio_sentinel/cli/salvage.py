@@ -171,7 +171,7 @@ def _how_to_use(one: Salvaged) -> str:
     return (
         f"To see it:    {NAME} salvage PATH [--keys | --commands]\n"
         f"To replay it: {NAME} salvage PATH --pipe --once | redis-cli -h MASTER --pipe\n"
-        f"That was done if the master has the key {_replay_key(one)}\n\n{BEFORE_A_REPLAY}"
+        f"After a replay with --once, the master has the key {_replay_key(one)}\n\n{BEFORE_A_REPLAY}"
     )
 
 
@@ -277,7 +277,9 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
     if one.record.is_partial:
         print(INCOMPLETE, file=sys.stderr)
     commands = replay(_chosen(one, given), database or 0)
-    if given.once and any(_chosen(one, given)):  # an empty replay must not prevent one with other options
+    if not any(_chosen(one, given)):  # an empty replay must not prevent one with other options
+        print("No write is left to replay. To include skipped ones, use keep instead of skip", file=sys.stderr)
+    elif given.once:
         commands = only_once(commands, _replay_key(one).encode())
     for command in commands:
         if given.pipe:

@@ -87,12 +87,28 @@ def test_a_rollback_deletes_nothing(move):
     move("", 0)
     move("--finish", 0)
     move.new.ask("SET", "after", "1")
+    move.old.ask("CONFIG", "REWRITE")
     move.old.deny("config")
     move("--replace --discard-new-writes", 3, "could not be lifted")
     move.old.ask("ACL", "SETUSER", "default", "+@all")
     move("--abort --discard-new-writes", 0, "accepts writes again")
     move("--abort", 0, "is not copying")
     assert writable(move.old) and move.new.ask("EXISTS", "after")
+    assert f"min-replicas-to-write {FENCE}" not in move.old.conf()
+
+
+def test_the_master_may_move_right_after_the_cutover(move, monkeypatch):
+    wait_writable = cutover.wait_writable
+
+    async def switch_over(target):
+        await wait_writable(target)
+        words = ["switchover", MASTER, f":{move.sentinel.port}", "--profile", "none"]
+        assert await trio.to_thread.run_sync(main, words) == 0
+        return await wait_writable(target)
+
+    move("", 0)
+    monkeypatch.setattr(cutover, "wait_writable", switch_over)
+    move("--finish", 0)
 
 
 def test_a_cutover_by_an_earlier_version_is_not_erased(move):

@@ -80,7 +80,7 @@ async def report(target: Target, source: Source, *, ignores_modules: bool) -> li
         say(f"Settings and users are not copied. {target.name} differs from {source.address}:")
         say("\n".join(f"  - {one.text}" for one in findings))
     if new and (lines := inventory_lines(findings, old, new[0])):
-        say(f"To match the old master, add this to [masters.{target.name}] in the inventory:")
+        say(f"To match the old master, merge this into [masters.{target.name}] in the inventory:")
         say("\n".join(f"    {line}" for line in lines))
         say("Then run init, and install.sh on each host (docs/migrating.md).")
     if denied := [name for name, told in (("CONFIG GET", old.settings), ("ACL LIST", old.acl)) if not told]:
@@ -112,9 +112,9 @@ def compare(old: Server, new: Server, *, ignores_modules: bool = False) -> Itera
 def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_modules: bool) -> Finding | None:
     """The sentinels' texts and hints are about a replica and its master, and would mislead here."""
     reason, was = difference.reason, old.profile
-    fields, limit = reason.fields, was.maxmemory or 0
+    fields = reason.fields
     values = {
-        "maxmemory": f"{limit >> 20}mb" if limit and limit % 2**20 == 0 else limit,
+        "maxmemory": _memory(was),
         "maxmemory-policy": was.eviction_policy,
         "maxclients": was.maxclients,
         "appendonly": "yes",
@@ -137,12 +137,18 @@ def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_m
         text = f"maxclients is {fields['its']}, and the old master has {fields['clients']} clients"
         return Finding(text, (lines["maxclients"],))
     if reason.code == Code.MISSING_USER.code:
-        return Finding(f"Clients need new credentials if they authenticate as: {fields['users']}")
+        return Finding(f"The new servers reject the old credentials of: {fields['users']}")
     if (name := fields.get("setting")) is not None:
-        return _setting(name, fields["its"], fields["wanted"], lines[name])
+        its = _memory(new.profile) if name == "maxmemory" else fields["its"]
+        return _setting(name, its, str(values[name]), lines[name])
     if (name := fields.get("module")) is not None:
         return Finding(f"The version of the module {name}: {fields['wanted']} (old), {fields['its']} (new)")
     return Finding(f"These users have other permissions: {fields['users']}" if "users" in fields else reason.text)
+
+
+def _memory(server: Profile) -> str:
+    limit = server.maxmemory or 0
+    return f"{limit >> 20}mb" if limit and limit % 2**20 == 0 else str(limit)
 
 
 def _setting(name: str, its: str, wanted: str, line: str) -> Finding:

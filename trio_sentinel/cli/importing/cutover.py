@@ -29,6 +29,7 @@ from trio_sentinel.wire.fields import Fields, number
 
 QUIET_S: Final = 3.0
 """Without a fence, the old master must have no write for this long."""
+_NEXT_STEP: Final = "For the next step, repeat the command with --check instead of --finish"
 
 
 async def finish(
@@ -58,7 +59,10 @@ async def finish(
             last = await _drain(master, source, replicas, writers_stopped=writers_stopped)
         except BaseException as error:
             outcome = await _undo(target, source, fenced, note) if is_begun else []
-            if isinstance(error, NoAnswer | Unusable):
+            if isinstance(error, NoAnswer):
+                failed = f"The cutover has failed. {error.where}: {servers.cause(error)}"
+                raise Unusable("\n".join([failed, *outcome, _NEXT_STEP])) from None
+            if isinstance(error, Unusable):
                 raise Unusable("\n".join([str(error), *outcome])) from None
             for line in outcome:
                 alert(line)
@@ -134,7 +138,7 @@ async def _require_quiet(old: Connection) -> None:
     before = changes(await servers.read_info(old))
     await trio.sleep(QUIET_S)
     if None in before or changes(await servers.read_info(old)) != before:
-        raise Unusable(f"{old.where} is not known to have had no writes for {QUIET_S:g} s. Stop its clients, and retry")
+        raise Unusable(f"{old.where} may have had a write in the last {QUIET_S:g} s. Stop its clients, and retry")
 
 
 async def _check_stopped(old: Connection, last: Fields, *, is_fence_set: bool) -> None:
@@ -168,7 +172,8 @@ async def _promote(master: Connection, target: Target, shared: Fields, finished:
         promoted = await servers.fetch_info(target.master, target.login)
     except (NoAnswer, servers.Refused) as error:
         raise Unusable(
-            f"{error}\nThe new master may have been promoted, so do not let clients write to {finished.source}. "
+            f"{servers.cause(error)}\n"
+            f"The new master may have been promoted, so do not let clients write to {finished.source}. "
             "To find out and continue, repeat the command with --finish"
         ) from None
     offset, fork = number(last, "master_repl_offset"), number(promoted, "second_repl_offset") - 1
@@ -176,8 +181,7 @@ async def _promote(master: Connection, target: Target, shared: Fields, finished:
     if promoted.get("master_replid2") != last.get("master_replid") or fork < offset:
         await target.record(finished._replace(serial=finished.serial + 1, stage=Stage.CUTOVER))
         raise Unusable(
-            "The new master lost its link during the cutover, and may lack data. Do not move the clients. "
-            "For the next step, repeat the command with --check"
+            f"The new master lost its link during the cutover, and may lack data. Do not move the clients. {_NEXT_STEP}"
         )
     await target.record(finished)
     say(f"Replication ID {last.get('master_replid')}")

@@ -80,7 +80,7 @@ def _refusal(facts: Facts) -> Unusable:
     """No advice leads to erasing a copy while its original is out of reach."""
     state = state_of(facts)
     if not facts.problem:
-        return Unusable(describe(facts))
+        return Unusable(f"Refused, and nothing was changed.\n{describe(facts)}")
     if state in (State.SOURCE_LOST, State.FINISHED):
         return Unusable(f"{facts.problem.splitlines()[0]}\n{describe(facts)}")
     return Unusable(f"State: {state}\n{facts.problem}")

@@ -18,9 +18,8 @@ from trio_sentinel.terminal import counted
 
 async def abort(master: Connection, target: Target, source: Source, facts: Facts, *, rolls_back: bool) -> list[str]:
     """Make the old master writable, and the new one independent with whatever data it has. Returns warnings."""
-    note = Migration.after(
-        facts.note, Stage.ABORTED, facts.copied or (facts.note.source if facts.note else source.address)
-    )
+    imported = facts.note.source if facts.note and not facts.is_own_source else source.address
+    note = Migration.after(facts.note, Stage.ABORTED, imported)
     if rolls_back or facts.copied is not None or facts.stage not in (None, Stage.ABORTED):
         warnings = await reopen(target, source, facts)  # first, because clients may be waiting
         if facts.copied is not None:

@@ -19,9 +19,10 @@ from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.client.connection import WRONG_LOGIN, Connection, NoAnswer, at_once, open_connection
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Version, read_profile
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
-from trio_sentinel.wire.fields import Fields, number
+from trio_sentinel.wire.fields import Fields, info_fields, number
 
 FENCE: Final = 1_000_000
 """This is added to the server's own value, so that a later run of the command can restore that."""
@@ -34,7 +35,7 @@ NO_PORT: Final = 1
 it, or make it a replica again after the cutover. A server cannot be told to announce port 0."""
 LIFT: Final = (
     f"On each old server where CONFIG GET min-replicas-to-write shows {FENCE} + N, "
-    "run: CONFIG SET min-replicas-to-write N"
+    "run: CONFIG SET min-replicas-to-write N. After a failover there, also run CONFIG REWRITE"
 )
 _DOWN: Final = (Code.TIMEOUT.code, Code.REFUSED.code, Code.NETWORK.code, Code.NO_NAME.code)
 
@@ -140,6 +141,7 @@ class Source:
                     required = number(await servers.read_settings(connection, [REQUIRED]), REQUIRED)
                     if required >= FENCE:
                         await servers.change_settings(connection, {REQUIRED: str(required - FENCE)})
+                        await _unsave_fence(connection)
             except (NoAnswer, servers.Refused) as error:  # the fence may have been set with another login
                 return f"{address} may still refuse writes: {servers.cause(error)}\n{LIFT}"
             return ""
@@ -156,6 +158,15 @@ async def fence(connection: Connection) -> None:
         await servers.change_settings(connection, {REQUIRED: str(FENCE + own)})
         if is_disabled:
             await servers.change_settings(connection, {MAX_LAG: "10"})
+
+
+async def _unsave_fence(connection: Connection) -> None:
+    """In a failover, the old sentinels save the fence in a server's file, from which a restart would bring it back.
+    A file that they have never rewritten stays untouched. So does one of durable mode, which resets the setting."""
+    calls = info_fields(await connection.ask("INFO", "commandstats"))
+    is_durable = Title.of(await servers.read_settings(connection, [TITLE_SETTING])).unfenced is not None
+    if calls.keys() & {"cmdstat_slaveof", "cmdstat_config|rewrite"} and not is_durable:
+        await connection.ask("CONFIG", "REWRITE")
 
 
 async def is_fenced(connection: Connection) -> bool:

@@ -218,7 +218,7 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
     ),
     State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _ROLLBACK),
     State.FENCE_LOST: (
-        "The import is finished, but both masters accept writes, and none are copied. {writes}",
+        "The import is finished, but the old master is writable again, and its writes are not copied. {writes}",
         "A restart removes the fence. Shut the old servers down, after their sentinels.",
         _ROLLBACK,
     ),

@@ -100,10 +100,15 @@ async def wait_writable(target: Target) -> list[str]:
     """In durable mode the sentinels also report a master that has too few replicas for its fence."""
 
     def is_writable(report: MasterReport) -> bool:
-        return report.state == "ok" and not report.next_step and report.address == target.report.address
+        return report.state == "ok" and not report.next_step
+
+    def is_copied(infos: Mapping[Address, Fields]) -> bool:
+        """A drain can move the master as soon as the import has ended."""
+        role = infos.get(target.master, {}).get("role")
+        return role == "slave" or (role == "master" and not target.awaited(infos))
 
     with trio.move_on_after(SENTINELS_S):
-        while target.master not in (infos := await target.infos()) or target.awaited(infos):  # noqa: ASYNC110
+        while not is_copied(await target.infos()):  # noqa: ASYNC110
             await trio.sleep(POLL_S / 5)
         if not await wait_sentinels(target, is_writable, "report the master as writable"):
             return []
