@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from copy import copy
+
 import pytest
 from msgspec.structs import replace
 
@@ -310,6 +312,17 @@ def test_a_restore_is_reported_as_one_unless_the_note_is_of_an_earlier_process(n
     start.started_at_s, start.title = 5000, f"{{title}} restored={noted_at_s}"
     loss = after(kit, again)
     assert (loss.why, loss.confirmed) == expected
+
+
+def test_a_restore_has_one_report_even_if_the_last_process_had_two_ids() -> None:
+    kit = given(replicas=0)
+    kit.info(MASTER, old_master(90_000, uptime_ms=60_000))
+    (observed,) = kit.engine.observations.masters.values()
+    server = observed.servers[MASTER]
+    server.holdings["before its first replica"] = copy(server.holdings["A"])
+    kit.info(MASTER, again := old_master(500, run_id=RESTARTED, replid="C", aof_bytes=77))
+    server.file_start.started_at_s, server.file_start.title = 5000, "{title} restored=5000"
+    assert after(kit, again).why == file_starts.RESTORED
 
 
 def test_a_master_that_changes_its_id_for_its_first_replica_has_lost_nothing() -> None:

@@ -71,7 +71,11 @@ def is_worth_a_report(
     after it was replaced, without having failed, is reported by the leader, which has seen the handover."""
     if loss.verdict == "lost" or loss.salvaged:
         return True
-    if s.lineage(master).from_files.keys() >= old.keys():
+    reported, start = {*s.lineage(master).from_files}, observed.file_start
+    if start is not None and start.entry.replid in reported and file_starts.is_restored(start):
+        # That report is about all data of earlier processes, whichever replication IDs they had.
+        reported |= {replid for replid, one in old.items() if one.run_id != observed.data_run_id}
+    if reported >= old.keys():
         return False
     is_planned = not observed.is_configured_master and not any(one.failed for one in old.values())
     return not (

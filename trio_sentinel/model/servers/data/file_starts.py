@@ -54,6 +54,11 @@ def is_complete(start: FileStart | None) -> bool:
     )
 
 
+def is_restored(start: FileStart) -> bool:
+    """Whether a server is known to have started from a backup."""
+    return (noted_at_s := _notes(start).restored_start_s) is not None and is_of_this_start(start, noted_at_s)
+
+
 def started_at_s(info: bytes) -> int | None:
     """When a server was started, by its own clock."""
     return None if (found := _CLOCK.search(info)) is None else int(found[1]) - int(found[2])
@@ -89,7 +94,7 @@ def has_all_data(s: Situation, master: Master, observed: ServerObservation, star
 def may_be_cut(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
     """The report on the last master, after this server has become the master with a file that may lack writes."""
     own = start.writer == observed.address
-    if (restored_at_s := _notes(start).restored_start_s) is not None and is_of_this_start(start, restored_at_s):
+    if is_restored(start):
         loss = Loss(verdict="unknown", replid=start.entry.replid, epoch=start.entry.epoch, where=SET_ASIDE)
         return replace(loss, why=RESTORED, suspected=False)
     if is_complete(start) and not is_clean(start):
