@@ -98,7 +98,10 @@ def test_a_stream_from_an_estimated_fork_is_replayed_only_on_request(tmp_path: P
     status, text = run(capsysbinary, path, "--pipe")
     assert status == 1 and "the master may have all of it" in text
     assert run(capsysbinary, path, "--pipe", "--overlap", "keep") == (0, stream("SELECT 0,INCR a").decode())
-    assert run(capsysbinary, path, "--pipe", "--overlap", "skip", "--once") == (0, "")
+    assert run(capsysbinary, path, "--pipe", "--overlap", "skip", "--once") == (
+        0,
+        "No write is left to replay. To include skipped ones, use keep instead of skip\n",
+    )
 
 
 @pytest.mark.parametrize("left", ["SET a 1", "SET a 1,SET b 3"])
