@@ -81,3 +81,24 @@ def corrupt_state(site: Site) -> None:
         site.user.type(blocks("A sentinel's state file is corrupt")[0])
         site.wait_ok()
         expect(all(site.master(one) is master for one in site.hosts), "the master has changed")
+
+
+def restore(site: Site) -> None:
+    """A backup of a newer version, then a good one. The trial load must work inside the unit's sandbox."""
+    master, data = site.master(), "/var/lib/trio-sentinel-server/shop"
+    site.ask(master, 6379, "SET", "restored", 1)
+    wait_until(lambda: site.administer(master, "SAVE"), "the master has saved")
+    master.check(f"cp {data}/dump.rdb /root/good.rdb; (printf REDIS0099; tail -c +10 /root/good.rdb) >/root/newer.rdb")
+    site.ask(master, 6379, "SET", "restored", 0)
+    site.user.type("trio-sentinel pause shop --for 1h --reason restore")
+    for name, value in (("newer", 0), ("good", 1)):
+        master.check(f"install -m 644 /root/{name}.rdb {data}/restore.rdb; systemctl restart trio-sentinel-server@shop")
+
+        def is_served(value: int = value) -> bool:
+            values = {int(site.ask(host, 6379, "GET", "restored")) for host in site.hosts}
+            return values == {value} and site.ask(master, 6379, "SET", "writable", 1)
+
+        wait_until(is_served, f"the right data is served after {name}.rdb", seconds=120, pause=1)
+    site.user.type("trio-sentinel resume shop")
+    site.wait_ok()
+    print("restore: a newer backup is rejected, and a good one reaches all servers", flush=True)

@@ -92,6 +92,8 @@ def run(options: argparse.Namespace) -> int:
         try:
             _set_up(site)
             _under_load(site, UPGRADE if options.upgrade_from else [STEPS[name] for name in options.steps])
+            if not options.upgrade_from:
+                mishaps.restore(site)  # it discards writes, so it is no step under load
             changes.uninstall(site)
         except redis.RedisError as error:
             raise Wrong(traceback.format_exc()) from error
