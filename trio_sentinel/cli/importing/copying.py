@@ -87,9 +87,9 @@ async def _link_settings(master: Connection, source: Source, shared: Fields, *, 
     return wanted
 
 
-async def _change_link(master: Connection, source: Source, wanted: Fields) -> None:
+async def _change_link(master: Connection, source: Source, *changes: Fields) -> None:
     try:
-        await servers.change_settings(master, wanted)
+        await servers.change_settings(master, *changes)
     except servers.Refused as error:
         hint = f"\nThe server must be able to read {listed([*filter(None, source.files)])} on its own host"
         raise Unusable(f"{error}{hint if source.files.cacert else ''}") from None
@@ -106,8 +106,7 @@ async def _rehearse(master: Connection, target: Target, source: Source, wanted: 
     async with open_connection(source.address, source.login) as old:
         await servers.require_permitted(old, "PSYNC", "?", "-1", "FAILOVER")  # no server has that replication ID
     found = await servers.read_settings(master, wanted)
-    await _change_link(master, source, wanted)
-    await servers.change_settings(master, found)
+    await _change_link(master, source, wanted, found)
 
 
 def _would_fail_over(sentinels: str) -> str:

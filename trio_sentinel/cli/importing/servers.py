@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
@@ -24,7 +24,10 @@ def cause(error: NoAnswer | Refused) -> str:
 
 async def require(connection: Connection, *words: str) -> Any:
     """The reply to a command. Raises Refused and NoAnswer."""
-    reply = await connection.ask(*words)
+    return _accepted(connection, words, await connection.ask(*words))
+
+
+def _accepted(connection: Connection, words: Sequence[str], reply: Any) -> Any:
     if isinstance(reply, ErrorText):
         error = reply.text.partition(", with args beginning with")[0]  # they may include a password
         raise Refused(f"{connection.where} refuses {' '.join(words[:2])}: {error}")
@@ -59,10 +62,12 @@ async def read_settings(connection: Connection, names: Iterable[str]) -> dict[st
     return found
 
 
-async def change_settings(connection: Connection, values: Mapping[str, str]) -> None:
-    """Set all or none. For more than one, that takes Redis 7."""
-    if values:
-        await require(connection, "CONFIG", "SET", *chain.from_iterable(values.items()))
+async def change_settings(connection: Connection, *changes: Mapping[str, str]) -> None:
+    """Set all or none of each change; for more than one value, that takes Redis 7. The changes are sent in one packet,
+    so that SIGKILL cannot come between them."""
+    commands = [("CONFIG", "SET", *chain.from_iterable(values.items())) for values in changes if values]
+    for words, reply in zip(commands, await connection.ask_all(commands), strict=True):
+        _accepted(connection, words, reply)
 
 
 def keys_by_database(info: Fields) -> dict[int, int]:

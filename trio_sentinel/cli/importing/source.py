@@ -146,7 +146,8 @@ class Source:
                 return f"{address} may still refuse writes: {servers.cause(error)}\n{LIFT}"
             return ""
 
-        return [*filter(None, await at_once(lift, (self.address, *replicas)))]
+        # Its own first: the next command takes a fenced master to mean that its replicas are fenced too.
+        return [*filter(None, [await lift(self.address), *await at_once(lift, replicas)])]
 
 
 async def fence(connection: Connection) -> None:
