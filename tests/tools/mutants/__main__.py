@@ -33,8 +33,9 @@ from .trial import Functions, Imported, Patched, Plan, needs_import, unfit
 ROOT: Final = Path(__file__).resolve().parents[3]
 PACKAGE: Final = ROOT / "trio_sentinel"
 KEPT: Final = ROOT / ".mutants"
-SIMULATIONS: Final = {"model": "fast", "wire": "full", "runtime": "full"}
-"""The folders with mistakes, and the simulator's simulation that runs them: the fast one has no runtime."""
+SIMULATIONS: Final = {"model": "fast", "wire": "full", "runtime": "full", "serve": "fast", "cli/importing": "fast"}
+"""The folders with mistakes, and the simulation for each: the fast one has no runtime. Only seeds that reach the
+changed line are run, so the relay and `import`, which no simulation runs, depend on tests alone."""
 ARGUMENTS: Final = [
     "-m",
     "not real and not slow",
@@ -67,19 +68,19 @@ def main() -> int:
         os.environ["PYTEST_DEBUG_TEMPROOT"] = tempfile.tempdir = folder
         for name in ("hypothesis", "trio"):  # forks need not import them again
             importlib.import_module(name)
-        reach = _recorded(options)
+        reach = _recorded(options, chosen)
         return 1 if reach is None else _try_all(options, chosen, reach, [one for one in earlier if is_caught(one)])
 
 
-def _recorded(options: argparse.Namespace) -> dict[str, Reach] | None:
+def _recorded(options: argparse.Namespace, chosen: list[Mutant]) -> dict[str, Reach] | None:
     """For the tests, and for the seeds of each simulation. None when the tests could not be collected."""
-    source = stamp([PACKAGE, ROOT / "tests"], but=Path(__file__).parent)
-    names = ["tests", *dict.fromkeys(SIMULATIONS.values())]
+    source = stamp([PACKAGE, ROOT / "tests"], but=Path(__file__).parent) + " ".join(options.tests)
+    names = ["tests", *dict.fromkeys(map(_simulation, chosen) if options.sim_seconds else ())]
     known = {name: None if options.record else Reach.loaded(KEPT / f"{name}.json", source) for name in names}
     missing = [name for name, reach in known.items() if reach is None]
     if missing:
         # In a process of its own: this one must stay without the product, for the mistakes in what runs at import.
-        process = multiprocessing.get_context("fork").Process(target=_record, args=(missing, source, options.jobs))
+        process = multiprocessing.get_context("fork").Process(target=_record, args=(missing, source, options))
         process.start()
         process.join()
         known |= {name: Reach.loaded(KEPT / f"{name}.json", source) for name in missing}
@@ -87,7 +88,7 @@ def _recorded(options: argparse.Namespace) -> dict[str, Reach] | None:
     return found if len(found) == len(names) else None
 
 
-def _record(missing: list[str], source: str, jobs: int) -> None:
+def _record(missing: list[str], source: str, options: argparse.Namespace) -> None:
     os.environ["COVERAGE_CORE"] = "ctrace"  # the only one that tells tests apart on every Python
     from coverage import Coverage
 
@@ -99,14 +100,14 @@ def _record(missing: list[str], source: str, jobs: int) -> None:
         for name in missing:
             began_s = time.monotonic()
             if name == "tests":
-                reach = record(session.items, coverage, jobs, ROOT)
+                reach = record(session.items, coverage, options.jobs, ROOT)
                 reach.unfit = unfit({item.nodeid: item for item in session.items}, reach.tests)
             else:
-                reach = record_seeds(name, coverage, jobs, PACKAGE)
+                reach = record_seeds(name, coverage, options.jobs, PACKAGE)
             reach.save(KEPT / f"{name}.json", source)
             print(f"{name}: the lines of {len(reach.tests)} recorded in {time.monotonic() - began_s:.0f} s", flush=True)
 
-    pytest.main(ARGUMENTS, plugins=[Collected(recorded)])
+    pytest.main([*ARGUMENTS, *options.tests], plugins=[Collected(recorded)])
 
 
 def _try_all(options: argparse.Namespace, chosen: list[Mutant], reach: dict[str, Reach], earlier: list[Result]) -> int:
@@ -126,7 +127,7 @@ def _try_all(options: argparse.Namespace, chosen: list[Mutant], reach: dict[str,
 
     try:
         tried(Imported(PACKAGE, ARGUMENTS), at_import=True)
-        pytest.main(ARGUMENTS, plugins=[Collected(patched)])
+        pytest.main([*ARGUMENTS, *options.tests], plugins=[Collected(patched)])
     finally:  # also what was found before Ctrl-C
         seconds = time.monotonic() - began_s
         print(f"\n{table([*earlier, *results], [str((PACKAGE / name).relative_to(ROOT)) for name in SIMULATIONS])}")
@@ -154,10 +155,15 @@ class Collected:
         return True
 
 
+def _simulation(mutant: Mutant) -> str:
+    path = Path(mutant.path).relative_to(PACKAGE.name)
+    return next((name for folder, name in SIMULATIONS.items() if path.is_relative_to(folder)), "full")
+
+
 def _plan(mutant: Mutant, reach: dict[str, Reach], mentions: Mentions, options: argparse.Namespace) -> Plan:
-    simulation = SIMULATIONS.get(Path(mutant.path).relative_to(PACKAGE.name).parts[0], "full")
+    simulation = _simulation(mutant)
     tests = reach["tests"].affordable(mutant.path, mutant.place, mentions, options.test_seconds)
-    seeds = reach[simulation].affordable(mutant.path, mutant.place, mentions, options.sim_seconds)
+    seeds = reach.get(simulation, Reach()).affordable(mutant.path, mutant.place, mentions, options.sim_seconds)
     at_import = reach["tests"].runs_at_import(mutant.path, mutant.place) or needs_import(
         mutant, (ROOT / mutant.path).read_bytes()
     )
@@ -211,6 +217,7 @@ def _options() -> argparse.Namespace:
     words.add_argument("--sample", type=int, default=60, help="how many mutants; 0 for all (default: 60)")
     words.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), help="of the sample")
     words.add_argument("--jobs", type=int, default=2, help="processes (default: 2)")
+    words.add_argument("--tests", nargs="+", default=[], metavar="PATH", help="only these tests, for a quick start")
     words.add_argument("--test-seconds", type=float, default=15, help="CPU time for the tests of one (default: 15)")
     words.add_argument("--sim-seconds", type=float, default=8, help="the same for the simulator; 0 leaves it out")
     words.add_argument("--json", type=Path, metavar="FILE", help="write all results there, too")

@@ -21,8 +21,8 @@ Say: TypeAlias = Callable[[Any], None]
 """Called by a child with what it found out. It is kept even when the child is killed a moment later."""
 
 MAX_MEMORY: Final = 4 * 1024**3
-WALL_S: Final = 60.0
-"""A child that waits in vain uses no CPU time. Busy machines need patience."""
+WALL_S: Final = 20.0
+"""A child that waits in vain uses no CPU time. This is twice what a test may take while its lines are recorded."""
 
 
 @frozen
