@@ -91,7 +91,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: sentinel
-          image: registry.example.com/trio-sentinel:0.3.0
+          image: registry.example.com/trio-sentinel:0.4.0
           args: [/etc/trio-sentinel/sentinel.conf]
           env:
             - {name: TRIO_SENTINEL_STATE_DIR, value: /var/lib/trio-sentinel}

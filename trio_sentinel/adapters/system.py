@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from trio_sentinel.wire.conf.directives import Directives
 
 NAME: Final = "trio-sentinel"
-VERSION: Final = "0.3.0"
+VERSION: Final = "0.4.0"
 """Of both packages. ``python -m tests.project.chart_files`` copies it to the chart and the image tags."""
 LEAST_CLIENTS: Final = 16  # may always connect, however few descriptors there are, to look for the reason
 RESERVED_DESCRIPTORS: Final = 32  # on top of maxclients and of the links: listeners, scripts, files, the journal

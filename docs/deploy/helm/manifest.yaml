@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   maxUnavailable: 1
   selector:
@@ -29,8 +29,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   maxUnavailable: 1
   selector:
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 automountServiceAccountToken: false
 ---
 # Source: trio-sentinel/templates/configuration.yaml
@@ -64,8 +64,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 data:
   valkey.conf: |
     port 6379
@@ -117,8 +117,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -149,8 +149,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -170,8 +170,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   type: ClusterIP
   ports:
@@ -189,8 +189,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   clusterIP: None
   selector:
@@ -211,8 +211,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -233,8 +233,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   selector:
     app.kubernetes.io/name: trio-sentinel
@@ -254,8 +254,8 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
 spec:
   serviceName: shop-sentinel
   replicas: 3
@@ -310,7 +310,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: sentinel
-          image: "registry.example.com/trio-sentinel-runtime:0.3.0"
+          image: "registry.example.com/trio-sentinel-runtime:0.4.0"
           imagePullPolicy: IfNotPresent
           # Writes the configuration with the passwords to memory, and runs the arguments.
           command:
@@ -407,12 +407,12 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: trio-sentinel-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: trio-sentinel-0.4.0
   # The next upgrade compares its values with these.
   annotations:
     trio-sentinel/replicas: "3"
-    trio-sentinel/pod-checksum: 47913e97c1495a67792c5ad6b38af2cd30d45d933ac3058cb8da3204653430a4
+    trio-sentinel/pod-checksum: dc4659312197e136756b3af38939ec36cd50b8954546456133e2f32743441e0d
 spec:
   serviceName: shop-server
   replicas: 3
@@ -467,7 +467,7 @@ spec:
       terminationGracePeriodSeconds: 600
       initContainers:
         - name: runtime
-          image: "registry.example.com/trio-sentinel-runtime:0.3.0"
+          image: "registry.example.com/trio-sentinel-runtime:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [cp, -Rf, /opt/trio-sentinel/bin, /opt/trio-sentinel/lib, /runtime]
           resources:

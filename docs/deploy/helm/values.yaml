@@ -2,7 +2,7 @@
 # runtime into each server's pod.
 image:
   repository: registry.example.com/trio-sentinel-runtime
-  tag: 0.3.0
+  tag: 0.4.0
   pullPolicy: IfNotPresent
 # The official Valkey or Redis image, such as docker.io/library/redis. Change the tag to upgrade the servers.
 serverImage:
