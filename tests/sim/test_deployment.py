@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 import trio_sentinel.sim
+from trio_sentinel import OutcomeUnknown
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.events import MasterSwitched
 from trio_sentinel.model.values import Address
@@ -132,6 +134,51 @@ def test_the_same_calls_have_the_same_consequences() -> None:
     assert story(1) != story(2)
 
 
+@pytest.mark.parametrize("form", [str, tuple, list, lambda address: str(address).encode()])
+def test_a_server_may_be_given_in_any_form(deployment: Deployment, form: Any) -> None:
+    old = deployment.master
+    assert not deployment.is_lost(deployment.write(form(old)))
+    assert deployment.kill(form(old)) == old
+    assert deployment.role(form(deployment.wait_master(other_than=form(old)))) == "master"
+
+
+@pytest.mark.parametrize(("host_after", "least_s", "most_s"), [(None, 8, 11), (0.5, 0.5, 3)])
+def test_host_detection_replaces_a_dead_host_early(host_after: float | None, least_s: float, most_s: float) -> None:
+    deployment = Deployment(down_after=timedelta(seconds=8), host_after=host_after)
+    deployment.wait_master(other_than=deployment.kill(power=True))
+    assert least_s <= deployment.now_s - 15 <= most_s
+
+
+@pytest.mark.simulated_deployment(durable=1, relay=True)
+def test_the_relay_acknowledges_no_write_that_is_lost(deployment: Deployment) -> None:
+    old = deployment.master
+    deployment.start_writing()
+    kept = deployment.write(old)
+    deployment.partition([old, CLIENT, "s1"])
+    with pytest.raises(OutcomeUnknown):
+        deployment.write(old, timeout=1)
+    assert deployment.wait_master(other_than=old) != old
+    deployment.heal()
+    deployment.advance(20)
+    writes = deployment.writes
+    assert writes.acknowledged and not writes.lost and not deployment.is_lost(kept)
+    assert writes.acknowledged + writes.failed == pytest.approx((deployment.now_s - 15) * 10, abs=2)
+
+
+def test_an_async_condition_does_not_count_as_true(deployment: Deployment) -> None:
+    async def never(*_: object) -> bool:
+        return False
+
+    for condition in (never, lambda: never(deployment)):
+        with pytest.raises(TypeError, match="condition must be an ordinary function"):
+            deployment.advance_until(condition)
+
+
+def test_an_option_may_be_given_under_only_one_of_its_names() -> None:
+    with pytest.raises(ValueError, match="down_after and down_after_s are the same option"):
+        Deployment(down_after=1, down_after_s=2)
+
+
 # ---------------------------------------------------------------- what is no deployment, no place and no time
 
 
@@ -163,7 +210,7 @@ def test_what_no_deployment_can_be_is_refused_by_its_name(options: dict[str, Any
 
 @pytest.mark.parametrize("action", ["kill", "restart", "freeze", "thaw"])
 def test_a_place_that_is_none_is_told_with_those_there_are(deployment: Deployment, action: str) -> None:
-    for place in ("s4", "192.0.2.1:6379", Address("192.0.2.9", 6379)):
+    for place in ("s4", "192.0.2.1:6380", Address("192.0.2.9", 6379)):
         with pytest.raises(
             ValueError, match=r"is not in this deployment; its members are s1, s2, s3, 192\.0\.2\.1:6379, "
         ):

@@ -44,11 +44,16 @@ def local_deployment(request: pytest.FixtureRequest) -> Iterator[LocalDeployment
 
 
 @pytest.fixture
-def simulated_deployment(request: pytest.FixtureRequest) -> Deployment:
+def simulated_deployment(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Deployment:
     """A `Deployment` in virtual time: a master, two replicas and three sentinels, unless the marker sets other
-    options."""
+    options. It follows Trio's fake clock, such as pytest-trio's ``autojump_clock``."""
     from trio_sentinel.sim.deployment import Deployment
 
+    if request.node.get_closest_marker("trio") is not None:
+        # Trio runs tasks that wake at the same moment in random order. Its switch for Hypothesis sorts them by age and
+        # then shuffles them. A seed would not do, because pytest-trio starts its fixtures in no fixed order.
+        monkeypatch.setattr("trio._core._run._ALLOW_DETERMINISTIC_SCHEDULING", True)
+        monkeypatch.setattr("trio._core._run._r.shuffle", list.reverse)  # it runs the last one first
     return Deployment(**_options(request, "simulated_deployment"))
 
 

@@ -33,23 +33,26 @@ class Barrier:
     offset: int
     until_ms: int
     release: Callable[[], None]
+    drop: Callable[[], None]
 
     @classmethod
-    def send(cls, server: FakeServer, release: Callable[[], None]) -> None:
-        """Call `release` if the barrier is confirmed."""
+    def send(cls, server: FakeServer, release: Callable[[], None], drop: Callable[[], None] = lambda: None) -> None:
+        """Call `release` if the barrier is confirmed, and otherwise `drop`."""
         server.propagate(BARRIER_BYTES)
         until_ms = server.world.now_ms + HOLD_MS
-        cls(server, server.life, server.replid, server.stream.offset, until_ms, release).look(LOOKS_MS[0])
+        cls(server, server.life, server.replid, server.stream.offset, until_ms, release, drop).look(LOOKS_MS[0])
 
     def look(self, pause_ms: int) -> None:
         """Release the reply, drop it, or look again later."""
         server = self.server
         if not server.up or server.master is not None or (server.life, server.replid) != (self.life, self.replid):
-            return
-        if server.responds and self._acknowledgements() >= barrier.confirmations(server.settings):
+            self.drop()
+        elif server.responds and self._acknowledgements() >= barrier.confirmations(server.settings):
             self.release()
         elif server.world.now_ms < self.until_ms:
             server.world.after(pause_ms, self.look, min(2 * pause_ms, LOOKS_MS[1]))
+        else:
+            self.drop()
 
     def _acknowledgements(self) -> int:
         here, network = self.server.address.host, self.server.network
@@ -70,7 +73,12 @@ class RelayedWriter(Writer):
 
     def _acknowledged(self, write: Write, server: FakeServer) -> None:
         if server.writable and server.has(write):
-            Barrier.send(server, partial(self._release, write, server))
+            Barrier.send(server, partial(self._release, write, server), self._drop)
+        else:
+            self._drop()
+
+    def _drop(self) -> None:
+        self.refused += 1
 
     def _release(self, write: Write, server: FakeServer) -> None:
         if (meter := self.cluster.network.meter) is not None:

@@ -1,0 +1,102 @@
+"""The arguments of the public API: each is converted, or refused at the call with its name.
+
+`checked` does that by a function's type hints (``model/conversion.py``). Addresses and times have their own converters.
+"""
+
+from __future__ import annotations
+
+import inspect
+import math
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from functools import cache, wraps
+from types import SimpleNamespace
+from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast, get_type_hints
+
+from trio_sentinel.model.conversion import convert
+from trio_sentinel.model.values import Address, is_ip
+
+F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
+
+AS_GIVEN: Final = "the function checks this argument itself"
+Seconds: TypeAlias = float | timedelta
+AddressLike: TypeAlias = Annotated[str | tuple[str, int], AS_GIVEN]
+
+
+def checked(function: F) -> F:
+    """Convert the named arguments of each call to their declared types."""
+    code = function.__code__
+    positional = code.co_varnames[: code.co_argcount]
+    named = function.__annotations__.keys() & code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+
+    @cache
+    def hints() -> dict[str, Any]:
+        """Without the result's type, which may belong to a package that is not installed."""
+        declared = SimpleNamespace(__annotations__={name: function.__annotations__[name] for name in named})
+        return get_type_hints(declared, function.__globals__, include_extras=True)
+
+    def converted(name: str, value: object) -> object:
+        return convert(name, value, hints()[name]) if name in named else value
+
+    def call(*values: Any, **keywords: Any) -> Any:
+        keywords = {name: converted(name, value) for name, value in keywords.items()}
+        return function(*map(converted, positional, values), *values[len(positional) :], **keywords)
+
+    async def call_async(*values: Any, **keywords: Any) -> Any:
+        return await call(*values, **keywords)
+
+    return cast("F", wraps(function)(call_async if inspect.iscoroutinefunction(function) else call))
+
+
+def to_seconds(name: str, value: Seconds) -> float:
+    """A duration, which may be infinite. Raises TypeError or ValueError."""
+    seconds: float = convert(name, value, float)
+    if math.isnan(seconds) or seconds < 0:
+        raise ValueError(f"{name} must be a number of seconds, 0 or more, not {seconds}")
+    return seconds
+
+
+def is_pair(value: object) -> bool:
+    """Whether it is one host and port, rather than a list of two addresses."""
+    return isinstance(value, tuple | list) and len(value) == 2 and _text(value[1]).isdecimal()
+
+
+def address_text(name: str, value: Any) -> str:
+    """A string as it is, and any other form of an address as ``host:port``: a pair, bytes from a client library, or a
+    report or view of a server. Raises TypeError."""
+    value = getattr(value, "address", value)
+    if hasattr(value, "host") and hasattr(value, "port"):
+        value = value.host, value.port
+    if isinstance(value, str | bytes):
+        return _text(value)
+    if is_pair(value) and isinstance(value[0], str | bytes):
+        return str(Address(_text(value[0]), int(value[1])))
+    raise TypeError(f"{name} must be an address, 'HOST:PORT' or (host, port), not {type(value).__name__}")
+
+
+def to_address(name: str, value: object, default_port: int | None = None) -> Address:
+    """Any form of `address_text` as an `Address`. Raises TypeError or ValueError."""
+    text = address_text(name, value)
+    address = Address.read(f"[{text}]" if is_ip(text) else text, default_port)
+    if address is None or re.search(r"[\s,/@]", address.host):
+        raise ValueError(f"{name} must be an address, 'HOST:PORT' or (host, port), not {quoted(text)}")
+    return address
+
+
+def quoted(text: str) -> str:
+    """An argument for an error message. A misplaced URL or login may have a password, and is not shown."""
+    return "'...'" if re.search("://|:.*@|password=", text) else repr(text)
+
+
+def synchronous(name: str, result: T) -> T:
+    """The result of a callback. A coroutine, as from ``lambda: check()``, would count as true. Raises TypeError."""
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(f"{name} must be an ordinary function, not an async one")
+    return result
+
+
+def _text(value: object) -> str:
+    return value.decode(errors="replace") if isinstance(value, bytes) else str(value)

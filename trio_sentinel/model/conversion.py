@@ -1,0 +1,83 @@
+"""Converts a value from an application to a declared type, or refuses it by name.
+
+Errors show the value's type and never the value, which may be a password.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from types import NoneType, UnionType
+from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
+
+_NAMES: Final[dict[object, str]] = {
+    NoneType: "None",
+    float: "a number",
+    Callable: "a function",
+    **dict.fromkeys((tuple, Sequence, Iterable), "a list"),
+    **dict.fromkeys((dict, Mapping), "a dict"),
+}
+_UNFIT: Final = object()
+
+
+def convert(name: str, value: Any, hint: Any) -> Any:
+    """`value` as the type `hint`. An `Annotated` type is left to the caller. Raises TypeError or ValueError."""
+    choices = get_args(hint) if get_origin(hint) in (Union, UnionType) else (hint,)
+    if type(value) in choices:
+        return value
+    for choice in choices:
+        if (result := _as_type(name, value, choice)) is not _UNFIT:
+            return result
+    kinds = [get_origin(one) or one for one in choices]
+    wanted = " or ".join(_NAMES.get(one) or one.__name__ for one in kinds if one is not NoneType)
+    raise TypeError(f"{name} must be {wanted}, not {'None' if value is None else type(value).__name__}")
+
+
+def _as_type(name: str, value: Any, hint: Any) -> Any:
+    kind, inner = get_origin(hint) or hint, get_args(hint)
+    if kind in (Any, Annotated):
+        return value
+    if kind is Literal:
+        if value not in inner:
+            raise ValueError(f"{name} must be {' or '.join(map(repr, inner))}")
+        return value
+    if kind in (tuple, Sequence, Iterable):
+        return _as_items(name, value, kind, inner)
+    if kind in (dict, Mapping) and isinstance(value, Mapping):
+        keys = [convert(f"each key of {name}", key, inner[0]) for key in value]
+        return {key: convert(f"{name}[{key!r}]", one, inner[1]) for key, one in zip(keys, value.values(), strict=True)}
+    if kind is Callable and inspect.iscoroutinefunction(value):
+        raise TypeError(f"{name} must be an ordinary function, not an async one")
+    if isinstance(value, Mapping) and (hasattr(kind, "__struct_fields__") or hasattr(kind, "__attrs_attrs__")):
+        try:
+            return kind(**value)
+        except TypeError as error:
+            raise TypeError(f"{name}: {error}") from None
+    return _as_scalar(value, kind)
+
+
+def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
+    """A single item stands for a list of one. A string in particular is never a list of its characters."""
+    is_single = isinstance(value, str | bytes | Mapping) or not isinstance(value, Iterable)
+    if value is None or (is_single and inner[0] is int):  # a number could also mean how many
+        return _UNFIT
+    items = (value,) if is_single else tuple(value)
+    hints = inner if kind is tuple and ... not in inner else inner[:1] * len(items)
+    if len(hints) != len(items):
+        raise TypeError(f"{name} must be {len(hints)} values, not {len(items)}")
+    return tuple(convert(f"each item of {name}", one, hint) for one, hint in zip(items, hints, strict=True))
+
+
+def _as_scalar(value: Any, kind: Any) -> Any:
+    if isinstance(value, bool) and kind in (int, float):
+        return _UNFIT
+    if isinstance(value, kind) or (kind is float and isinstance(value, int)):
+        return value
+    if kind is float and hasattr(value, "total_seconds"):  # every float of the API is a number of seconds
+        return value.total_seconds()
+    if kind is str and hasattr(value, "__fspath__"):
+        return value.__fspath__()
+    if hasattr(value, "__float__"):
+        if kind is float or (kind is int and float(value).is_integer()) or (kind is bool and value in (0, 1)):
+            return kind(value)
+    return _UNFIT
