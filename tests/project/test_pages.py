@@ -76,7 +76,7 @@ def test_every_table_of_figures_is_generated_and_the_readme_has_the_same_figures
     assert list(written) == list(sections(0))
     assert all(text.startswith("| ") for text in written.values())
     readme = figures.README.read_text()
-    assert list(figures.blocks(readme)) == ["headline", "faults"]
+    assert list(figures.blocks(readme)) == ["faults"]
     assert with_figures(readme, figures.PERFORMANCE.read_text()) == readme
 
 

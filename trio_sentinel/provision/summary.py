@@ -26,7 +26,7 @@ SHORT_NAMES: Final = {
 SETUPS: Final[Mapping[Setup, str]] = {
     "available": (
         "The master accepts writes without replicas, unless you set min-replicas-to-write. The cost: a failover can "
-        "lose the last writes, and a partition those of several seconds."
+        "lose the last writes, and a network partition can lose all that the old master accepts meanwhile."
     ),
     "durable": (
         "A write survives a failover if it was acknowledged through the relay, or confirmed by WAIT. The cost: writes "
@@ -34,16 +34,16 @@ SETUPS: Final[Mapping[Setup, str]] = {
     ),
 }
 SALVAGE: Final = (
-    "Writes that a failover would discard are saved first. The cost: up to "
-    f"{config_files.SALVAGE_MB // 1024} GB of disk for each sentinel and each server, with user data in it."
+    "Writes that a failover would discard are saved first. The cost: each sentinel and each server keeps up to "
+    f"{config_files.SALVAGE_MB // 1024} GB of user data on its disk."
 )
 CRASH_DETECTION: Final = (
     "A master whose process is gone is replaced after {seconds:g} s. The cost: every crash causes a "
     "failover, even if a restart would have been enough."
 )
 RELAY: Final = (
-    "The relay holds each reply until replicas have confirmed it. The cost: a round trip to a replica for "
-    "each request, including reads, and about half the throughput."
+    "The relay holds each reply until replicas have confirmed it. The cost: each request, even a read, waits for a "
+    "replica. Without pipelines, peak throughput falls to between a half and a fifth of a direct connection's."
 )
 FLUSHING: Final = (
     "Confirmed writes to {names} also survive a power failure of all hosts. The cost: each waits for two fsyncs or "
@@ -216,7 +216,7 @@ def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
     if (host_after := plan.deployment.detect.host_after) is not None:
         yield "host detection", HOST_DETECTION.format(seconds=host_after)
     expiry = min(record.pair.expires for record in plan.vault.hosts.values())
-    yield "TLS", f"On every port. To renew the certificates, run init again before {expiry:%Y-%m-%d}."
+    yield "TLS", f"Clients must use TLS. To renew the certificates, run init again before {expiry:%Y-%m-%d}."
 
 
 def _clients_affected(plan: Plan, group: Group, master: Master) -> bool:
@@ -292,7 +292,8 @@ def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[s
     routes = ["through these sentinels"] if master.advertises_relay else []
     routes += [f"on HAProxy's port {master.write_port}"] if master.relay == "enabled" else []
     if routes:
-        yield "durable writes", f"all {' and '.join(routes)}; elsewhere, add WAIT {master.durable} 1000"
+        protected = f"writes {' and '.join(routes)} are protected"
+        yield "durable writes", f"{protected}; follow any other write with WAIT {master.durable} 1000"
         more = f", and port {group.discovery_port} to the applications" if master.discovery else ""
         yield "firewall", f"also open the relay's port {master.relay_port} to all hosts and applications{more}"
     elif master.durable:
