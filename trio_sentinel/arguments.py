@@ -85,6 +85,14 @@ def to_address(name: str, value: object, default_port: int | None = None) -> Add
     return address
 
 
+def to_host(name: str, value: object) -> str:
+    """A host whose port is another argument. Raises TypeError or ValueError."""
+    host: str = convert(name, value, str)
+    if not is_ip(host) and Address.read(host) is not None:
+        raise ValueError(f"{name} must not include the port: pass both separately, as in *Address.read(address)")
+    return host
+
+
 def quoted(text: str) -> str:
     """An argument for an error message. A misplaced URL or login may have a password, and is not shown."""
     return "'...'" if re.search("://|:.*@|password=", text) else repr(text)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import trio
 from attrs import frozen
@@ -22,7 +22,7 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.host import host, name_service, resolve_names
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model import views
-from trio_sentinel.model.diagnosis.config_warnings import about_relay
+from trio_sentinel.model.diagnosis.config_warnings import about_durable_mode, about_relay
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.location import Location, Outage, locate, outage_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
@@ -80,29 +80,6 @@ class Masters(Mapping[str, MasterView]):
         return len(self._bridge.state.masters)
 
 
-class AddressValue(AsyncValue[Address]):  # type: ignore[misc]
-    """An `AsyncValue` of an address. trio-util has no ``py.typed``, so mypy sees only the types that stand here."""
-
-    if TYPE_CHECKING:
-        value: Address
-
-        async def wait_value(
-            self, value: Address | Callable[[Address], bool], /, *, held_for: float = 0
-        ) -> Address: ...
-
-        def eventual_values(
-            self, value: Address | Callable[[Address], bool] = ..., /, held_for: float = 0
-        ) -> AsyncIterator[Address]: ...
-
-        async def wait_transition(
-            self, value: Address | Callable[[Address, Address], bool] = ..., /
-        ) -> tuple[Address, Address]: ...
-
-        def transitions(
-            self, value: Address | Callable[[Address, Address], bool] = ..., /
-        ) -> AsyncIterator[tuple[Address, Address]]: ...
-
-
 class Running:
     """One running sentinel, created by `run_sentinel`."""
 
@@ -131,7 +108,7 @@ class Running:
         self._waits: set[trio.CancelScope] = set()
         self._version = AsyncValue(parts.bridge.version)
         """Changes with each decision."""
-        self._addresses: dict[str, AddressValue] = {}
+        self.addresses: dict[str, AsyncValue[Address]] = {}
         """Only for the masters whose address a caller has asked for."""
 
     # ------------------------------------------------------------ reading
@@ -205,11 +182,6 @@ class Running:
         """Where clients of a master write. Raises KeyError for an unknown one."""
         master = self.bridge.state.masters[name]
         return Address(self.bridge.state.announced_host(master.current_address.host), master.current_address.port)
-
-    def address_value(self, name: str) -> AddressValue:
-        """The same as a value that changes with it. Raises KeyError for an unknown master."""
-        address = self.address(name)
-        return self._addresses.setdefault(name, AddressValue(address))
 
     def locate(self, name: str) -> Location | None:
         """Where the master is, if this sentinel is sure that clients may write there."""
@@ -286,7 +258,7 @@ class Running:
     def hear(self) -> None:
         """Called after every decision."""
         self._version.value = self.bridge.version
-        for name, address in self._addresses.items():
+        for name, address in self.addresses.items():
             if name in self.bridge.state.masters:
                 address.value = self.address(name)
 
@@ -350,7 +322,8 @@ async def run_sentinel(
     ):
         contexts, listeners = start.contexts, start.listeners
         doubts = about_relay(configuration.snapshot, extras, announced_port(directives), names.get)
-        for warning in (*configuration.warnings, *start.warnings, *doubts):
+        durable = about_durable_mode(configuration.snapshot, extras)
+        for warning in (*configuration.warnings, *start.warnings, *durable, *doubts):
             log(Level.WARNING, warning)
         async with trio.open_nursery() as resolving:
             parts = assemble(

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import re
 import ssl
-from collections.abc import Iterable
-from typing import Final, TypeAlias
+from collections.abc import Iterable, Mapping
+from typing import Final
 
 from attrs import evolve, field, frozen
 
+from trio_sentinel.arguments import AddressLike, is_pair, to_address
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.rules import Follower
 from trio_sentinel.model.values import Address
 
 SENTINEL_PORT: Final = 26379
-Where: TypeAlias = str | tuple[str, int]
-"""``"HOST:PORT"``, ``"HOST"``, ``"[IPv6]:PORT"``, or a host and a port."""
 
 
 class NoMaster(SentinelError):
@@ -67,25 +65,17 @@ class Settings:
         return FollowerClosed(f"follow_master({self.name!r}) is closed: use it inside its block, or before close()")
 
 
-def addresses(given: Iterable[Where]) -> tuple[Address, ...]:
-    """The sentinels that a program names, each once. Raises ValueError."""
-    if isinstance(given, str):
-        raise ValueError(f"the sentinels must be a list: [{quoted(given)}]")
-    found = tuple(dict.fromkeys(map(_address, given)))
+def addresses(given: AddressLike | Iterable[AddressLike]) -> tuple[Address, ...]:
+    """The sentinels that a program names, each once. Raises TypeError or ValueError."""
+    found = tuple(dict.fromkeys(to_address("each sentinel", one, SENTINEL_PORT) for one in _listed(given)))
     if not found:
         raise ValueError("at least one sentinel is required")
+    if any(one.port == 0 for one in found):
+        raise ValueError("the port of a sentinel must not be 0: write it as 'HOST:PORT'")
     return found
 
 
-def _address(given: Where) -> Address:
-    if not isinstance(given, str):
-        return Address(*given)
-    address = Address.read(given, SENTINEL_PORT)
-    if address is None or address.port == 0 or "@" in given:
-        raise ValueError(f"{quoted(given)}: write a sentinel as 'HOST:PORT'")
-    return address
-
-
-def quoted(text: str) -> str:
-    """An argument for an error message. A misplaced URL or login may have a password, and is not shown."""
-    return "'...'" if re.search("://|:.*@|password=", text) else repr(text)
+def _listed(given: object) -> Iterable[object]:
+    if isinstance(given, Iterable) and not (isinstance(given, str | bytes | Mapping) or is_pair(given)):
+        return given
+    return [given]

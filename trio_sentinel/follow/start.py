@@ -6,8 +6,9 @@ import ssl
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from trio_sentinel.arguments import AddressLike, Seconds, checked, quoted, to_seconds
 from trio_sentinel.follow import url
-from trio_sentinel.follow.settings import Login, Settings, Where, addresses, quoted
+from trio_sentinel.follow.settings import Login, Settings, addresses
 from trio_sentinel.follow.threads import BlockingMaster
 
 if TYPE_CHECKING:
@@ -18,19 +19,20 @@ ASK_EVERY_S: Final = 3.0
 ANSWER_TIMEOUT_S: Final = 1.0
 
 
+@checked
 def follow_master(
     name: str,
-    sentinels: Iterable[Where] | None = None,
+    sentinels: AddressLike | Iterable[AddressLike] | None = None,
     *,
-    user: str | None = None,
-    password: str | None = None,
+    user: str | bytes | None = None,
+    password: str | bytes | None = None,
     tls: ssl.SSLContext | None = None,
-    sentinel_user: str | None = None,
-    sentinel_password: str | None = None,
+    sentinel_user: str | bytes | None = None,
+    sentinel_password: str | bytes | None = None,
     sentinel_tls: ssl.SSLContext | None = None,
-    timeout: float | None = None,
-    ask_every: float | None = None,
-    answer_timeout: float | None = None,
+    timeout: Seconds | None = None,
+    ask_every: Seconds | None = None,
+    answer_timeout: Seconds | None = None,
 ) -> Following:
     """Follow the master `name` through trio-sentinel or Redis Sentinel::
 
@@ -43,7 +45,7 @@ def follow_master(
     Args:
         name: the master's name, or a URL: ``sentinel://user:password@10.0.0.1,10.0.0.2/orders``. Other arguments
             override the URL.
-        sentinels: ``"HOST:PORT"`` or ``(host, port)``. One reachable sentinel is enough to discover the rest.
+        sentinels: their addresses; the default port is 26379. One reachable sentinel is enough to discover the rest.
         user, password, tls: for the servers. Sentinels usually report IP addresses, which matters if the TLS context
             checks host names.
         sentinel_user, sentinel_password, sentinel_tls: for the sentinels.
@@ -63,7 +65,7 @@ def follow_master(
 
 def settings_of(
     name: str,
-    sentinels: Iterable[Where] | None,
+    sentinels: AddressLike | Iterable[AddressLike] | None,
     *,
     user: str | None,
     password: str | None,
@@ -71,15 +73,16 @@ def settings_of(
     sentinel_user: str | None = None,
     sentinel_password: str | None = None,
     sentinel_tls: ssl.SSLContext | None = None,
-    timeout: float | None = None,
-    ask_every: float | None = None,
-    answer_timeout: float | None = None,
+    timeout: Seconds | None = None,
+    ask_every: Seconds | None = None,
+    answer_timeout: Seconds | None = None,
     db: int | None = None,
 ) -> Settings:
     """The arguments of `follow_master`, with the number of a database that a URL may tell. Raises ValueError."""
     times = [
-        default if given is None else given
-        for given, default in ((timeout, TIMEOUT_S), (ask_every, ASK_EVERY_S), (answer_timeout, ANSWER_TIMEOUT_S))
+        TIMEOUT_S if timeout is None else to_seconds("timeout", timeout),
+        ASK_EVERY_S if ask_every is None else to_seconds("ask_every", ask_every),
+        ANSWER_TIMEOUT_S if answer_timeout is None else to_seconds("answer_timeout", answer_timeout),
     ]
     if min(times) <= 0:
         raise ValueError("timeout, ask_every and answer_timeout must be positive")

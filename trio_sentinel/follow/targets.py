@@ -6,10 +6,12 @@ import re
 import time
 from typing import Final
 
+from trio_sentinel.arguments import AddressLike, Seconds, to_address, to_seconds
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Connections, Known, MasterAddress, Told
 from trio_sentinel.follow.settings import NoMaster, NoReplica, Settings
+from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.values import Address
 
 AVOIDED_S: Final = 1.0
@@ -101,20 +103,18 @@ class Followed:
             self._target.find()  # a forked process begins to follow
         return self._known.told.address
 
-    def doubt(self, address: Address) -> None:
+    def doubt(self, address: AddressLike) -> None:
         """Report a failed connection. The address is used again once the server confirms that it is a master."""
-        self._target.failed(address)
+        self._target.failed(to_address("address", address))
 
 
 class ReplicaTarget(MasterTarget):
     """The replica with the fewest connections of this pool, of those that are near enough to the master."""
 
-    def __init__(self, known: Known, max_lag: float, or_master: bool) -> None:
-        if max_lag < 0:
-            raise ValueError(f"max_lag must be a number of seconds, 0 or more, not {max_lag!r}")
+    def __init__(self, known: Known, max_lag: Seconds, or_master: bool) -> None:
         super().__init__(known)
-        self._max_lag = max_lag
-        self._or_master = or_master
+        self._max_lag = to_seconds("max_lag", max_lag)
+        self._or_master: bool = convert("or_master", or_master, bool)
         self._connections = Connections()
         self._failed_at: dict[Address, float] = {}
         with known.changed:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from trio_sentinel.arguments import Seconds, to_seconds
 from trio_sentinel.follow.confirmation import Confirmation
 from trio_sentinel.follow.known import MasterAddress
 from trio_sentinel.follow.targets import Followed, ReplicaTarget
@@ -62,18 +63,18 @@ class BlockingMaster(Followed):
 
     @overload
     def confirmed_client(
-        self, library: Literal["redis"] = "redis", *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+        self, library: Literal["redis"] = "redis", *, replicas: int = ..., wait_timeout: Seconds = ..., **options: Any
     ) -> redis.Redis: ...
     @overload
     def confirmed_client(
-        self, library: Literal["valkey"], *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+        self, library: Literal["valkey"], *, replicas: int = ..., wait_timeout: Seconds = ..., **options: Any
     ) -> valkey.Valkey: ...
     def confirmed_client(
         self,
         library: Literal["redis", "valkey"] = "redis",
         *,
         replicas: int = 1,
-        wait_timeout: float = 1.0,
+        wait_timeout: Seconds = 1.0,
         **options: Any,
     ) -> Any:
         """A client that sends ``WAIT`` after each call, and raises `OutcomeUnknown` or `WriteRefused` unless the write
@@ -87,21 +88,23 @@ class BlockingMaster(Followed):
         """
         from trio_sentinel.follow.plugins.blocking_confirmed import open_client
 
-        return open_client(_library(library), self._target, Confirmation(replicas, wait_timeout), options)
+        return open_client(
+            _library(library), self._target, Confirmation(replicas, to_seconds("wait_timeout", wait_timeout)), options
+        )
 
     @overload
     def replica_pool(
-        self, library: Literal["redis"] = "redis", *, max_lag: float = ..., or_master: bool = ..., **options: Any
+        self, library: Literal["redis"] = "redis", *, max_lag: Seconds = ..., or_master: bool = ..., **options: Any
     ) -> redis.ConnectionPool: ...
     @overload
     def replica_pool(
-        self, library: Literal["valkey"], *, max_lag: float = ..., or_master: bool = ..., **options: Any
+        self, library: Literal["valkey"], *, max_lag: Seconds = ..., or_master: bool = ..., **options: Any
     ) -> valkey.ConnectionPool: ...
     def replica_pool(
         self,
         library: Literal["redis", "valkey"] = "redis",
         *,
-        max_lag: float = 10.0,
+        max_lag: Seconds = 10.0,
         or_master: bool = False,
         **options: Any,
     ) -> Any:

@@ -6,6 +6,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from typing import Any
 
 try:
     import anyio
@@ -63,9 +64,13 @@ async def wait_change(known: Known, told: Told) -> None:
 
 def _run_soon() -> Callable[[Callable[[], object]], object]:
     """How another thread calls a function in this event loop."""
-    trio = sys.modules.get("trio")
-    if trio is not None:
-        with suppress(RuntimeError, AttributeError):  # another event loop; another thread is still importing it
-            run_soon: Callable[[Callable[[], object]], object] = trio.lowlevel.current_trio_token().run_sync_soon
-            return run_soon
-    return asyncio.get_running_loop().call_soon_threadsafe
+    token = trio_token()
+    return asyncio.get_running_loop().call_soon_threadsafe if token is None else token.run_sync_soon
+
+
+def trio_token() -> Any:
+    """The token of this thread's Trio run, or None."""
+    try:
+        return sys.modules["trio"].lowlevel.current_trio_token()
+    except (KeyError, RuntimeError, AttributeError):  # no Trio; another event loop; another thread is importing it
+        return None

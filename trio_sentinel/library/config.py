@@ -13,6 +13,7 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import field, frozen
 
+from trio_sentinel.arguments import Seconds
 from trio_sentinel.model.settings import (
     DEFAULT_DOWN_AFTER_MS,
     DEFAULT_FAILOVER_TIMEOUT_MS,
@@ -50,13 +51,13 @@ class Monitor:
     port: int = 6379
     quorum: int = field(kw_only=True)
     """How many sentinels must agree that the master is down."""
-    down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
+    down_after: Seconds = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
     """How long a server may be unresponsive before it is marked as down."""
-    failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
+    failover_timeout: Seconds = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
     """The time limit for each phase of a failover."""
     parallel_syncs: int = field(default=1, kw_only=True)
     """How many replicas are reconfigured concurrently."""
-    reboot_down_after: float = field(default=0.0, kw_only=True)
+    reboot_down_after: Seconds = field(default=0.0, kw_only=True)
     """How long a restarted master may spend loading; 0 for no separate limit."""
     auth_user: str | None = field(default=None, kw_only=True)
     """The ACL user on the servers."""
@@ -88,7 +89,7 @@ class Tls:
     """Whether clients need a certificate."""
     auth_clients_user: Literal["CN", "URI", "off"] = "off"
     """The certificate field that holds the ACL user."""
-    auto_reload_interval: float = 0
+    auto_reload_interval: Seconds = 0
     """How often to check the files for changes, in whole seconds; 0 for never."""
     protocols: str | None = None
     """For example ``"TLSv1.2 TLSv1.3"``; None for OpenSSL's default."""
@@ -97,7 +98,7 @@ class Tls:
     prefer_server_ciphers: bool = False
     session_caching: bool = True
     session_cache_size: int = 20480
-    session_cache_timeout: float = 300
+    session_cache_timeout: Seconds = 300
     dh_params_file: StrPath | None = None
 
 
@@ -109,7 +110,7 @@ class BufferLimit:
     """Disconnect at this many unread bytes."""
     soft: int = 0
     """Disconnect after `soft_seconds` above this many."""
-    soft_seconds: float = 0
+    soft_seconds: Seconds = 0
 
 
 @frozen(kw_only=True)
@@ -155,9 +156,9 @@ class SentinelConfig:
     deny_scripts_reconfig: bool = True
 
     maxclients: int = 10000
-    timeout: float = 0
+    timeout: Seconds = 0
     """The idle client timeout in whole seconds; 0 disables it."""
-    tcp_keepalive: float = 300
+    tcp_keepalive: Seconds = 300
     """In whole seconds; 0 disables it."""
     tcp_backlog: int = 511
     client_output_buffer_limit: Mapping[Literal["normal", "pubsub"], BufferLimit] = field(factory=dict)
@@ -176,8 +177,8 @@ class SentinelConfig:
     notify: Notify | None = None
     kubernetes: Kubernetes | None = None
     detect: Detect = field(factory=Detect)
-    durable: Mapping[str, int] = field(factory=dict)
-    """How many replicas must confirm a write (durable mode), by master name or ``"*"``."""
+    durable: Mapping[str, int] | int = field(factory=dict)
+    """How many replicas must confirm a write (durable mode), by master name or ``"*"``. A number applies to all."""
     zones: Zones = field(factory=Zones)
     expected: Expected = field(factory=Expected)
     salvage: Salvage | None = None

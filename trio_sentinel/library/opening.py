@@ -19,10 +19,11 @@ from trio_sentinel.adapters import state_dir as state_directory
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.interfaces import Log
 from trio_sentinel.library import text
-from trio_sentinel.library.config import ANY_PORT, SentinelConfig, long_times
-from trio_sentinel.library.logs import LoggerLog
+from trio_sentinel.library.config import ANY_PORT, SentinelConfig, StrPath, long_times
+from trio_sentinel.library.logs import LoggerLog, guarded, to_logger
 from trio_sentinel.library.sentinel import Sentinel
 from trio_sentinel.library.services import serving
+from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.values import Level
 from trio_sentinel.running import run_sentinel
 from trio_sentinel.runtime.as_raised import as_raised
@@ -35,11 +36,11 @@ LOGGER: Final = "trio_sentinel"
 
 @asynccontextmanager
 async def open_sentinel(
-    configuration: SentinelConfig | str | os.PathLike[str],
+    configuration: SentinelConfig | StrPath,
     *,
-    logger: logging.Logger | None = None,
+    logger: logging.Logger | str | None = None,
     options: Sequence[str] = (),
-    state_dir: str | os.PathLike[str] | None = None,
+    state_dir: StrPath | None = None,
     log: Callable[[Level, str], None] | None = None,
     listeners: network.Listeners | None = None,
 ) -> AsyncIterator[Sentinel]:
@@ -55,7 +56,7 @@ async def open_sentinel(
     Args:
         configuration: a `SentinelConfig`, or the path of a ``sentinel.conf``. That file is rewritten, and an
             adjacent ``sentinel.toml`` is read too.
-        logger: defaults to the logger ``trio_sentinel``.
+        logger: a logger or its name; by default ``trio_sentinel``.
         options: with a path, extra directives such as ``("--port", "26380")``.
         state_dir: with a path, save the state here instead of rewriting the file.
         log, listeners: deprecated.
@@ -70,17 +71,20 @@ async def open_sentinel(
             "open_sentinel needs Trio. From asyncio or synchronous code, run it in a separate thread with trio.run; "
             "docs/library.md has an example"
         )
-    write: Log = LoggerLog(logging.getLogger(LOGGER) if logger is None else logger)
+    configuration = convert("configuration", configuration, SentinelConfig | StrPath)
+    options, state_dir = convert("options", options, Sequence[str]), convert("state_dir", state_dir, StrPath | None)
+    write: Log = LoggerLog(to_logger(LOGGER if logger is None else logger))
     if log is not None or listeners is not None:
         from trio_sentinel import deprecated
 
-        write = write if log is None else deprecated.log(log)
+        write = write if log is None else guarded(deprecated.log(convert("log", log, Callable)))
         listeners = None if listeners is None else deprecated.listeners(listeners)
     if not isinstance(configuration, SentinelConfig):
         load = partial(_load_file, disk.absolute(configuration), tuple(options), state_dir)
     elif options or state_dir is not None:
         raise TypeError("options and state_dir apply only to a file path, not to a SentinelConfig")
     else:
+        configuration = text.with_declared_types(configuration)
         load = partial(_load_code, configuration)
         for warning in long_times(configuration):
             write(Level.WARNING, warning)
@@ -120,7 +124,7 @@ class _Loaded:
             os.close(self.claim)
 
 
-def _load_file(path: str, options: tuple[str, ...], state_dir: str | os.PathLike[str] | None) -> _Loaded:
+def _load_file(path: str, options: tuple[str, ...], state_dir: StrPath | None) -> _Loaded:
     """What the file at `path` says, and the ``sentinel.toml`` next to it. Blocks."""
     extras = extras_file.load_extras(path)
     proofs = extras_file.load_proofs(extras.peers)
@@ -153,7 +157,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         detect=config.detect,
         balancers=config.balancers,
         relay=config.relay,
-        durable=dict(config.durable),
+        durable={"*": config.durable} if isinstance(config.durable, int) else dict(config.durable),
         salvage=config.salvage,
         zones=config.zones,
         expected=config.expected,

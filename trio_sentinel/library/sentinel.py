@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Any, TypedDict, TypeVar, Unpack, cast, overload
 
@@ -11,10 +11,13 @@ import trio
 from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk
+from trio_sentinel.arguments import AddressLike, Seconds, address_text, checked, to_address, to_host
 from trio_sentinel.errors import CommandRefused, FailoverFailed
 from trio_sentinel.library.config import StrPath
+from trio_sentinel.library.subscriptions import AddressValue, EventKind, event_filter
 from trio_sentinel.library.text import to_ms
 from trio_sentinel.model import events, views
+from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.effects import Answer
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import (
@@ -35,7 +38,7 @@ from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
-from trio_sentinel.running import AddressValue, Running
+from trio_sentinel.running import Running
 from trio_sentinel.runtime.publisher import EventStream
 from trio_sentinel.wire import requests
 from trio_sentinel.wire.global_options import GlobalValue
@@ -62,10 +65,10 @@ class MasterChanges(TypedDict, total=False):
     """The arguments of `Sentinel.set`; see `Monitor`. None removes a script, user or password."""
 
     quorum: int
-    down_after: float
-    failover_timeout: float
+    down_after: Seconds
+    failover_timeout: Seconds
     parallel_syncs: int
-    reboot_down_after: float
+    reboot_down_after: Seconds
     notification_script: StrPath | None
     client_reconfig_script: StrPath | None
     auth_user: str | None
@@ -124,41 +127,51 @@ class Sentinel:
         """The global settings (``SENTINEL CONFIG GET``)."""
         return self._running.bridge.state.settings
 
+    @checked
     def replicas(self, name: str) -> tuple[ReplicaView, ...]:
         """The replicas of a master."""
         bridge = self._running.bridge
         return views.replicas(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
+    @checked
     def peers(self, name: str) -> tuple[PeerView, ...]:
         """The other sentinels of a master."""
         bridge = self._running.bridge
         return views.peers(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
+    @checked
     def quorum(self, name: str) -> QuorumView:
         """Whether enough sentinels are up for a failover (``SENTINEL CKQUORUM``)."""
         bridge = self._running.bridge
         return views.ckquorum(bridge.state, bridge.state.masters[name], bridge.observations)
 
+    @checked
     def status(self, name: str | None = None) -> StatusReport:
         """The status of one or all masters, including anything that would block a failover."""
         return self._running.status(name)
 
+    @checked
     async def history(self, name: str | None = None, *, after: int | None = None, limit: int = 100) -> HistoryReport:
         """The last `limit` failovers and journal entries of one or all masters, across restarts. With `after`, the
         first entries with a greater ID."""
+        if limit < 0:
+            raise ValueError(f"limit must be 0 or more, not {limit}")
         return await self._running.journal.history(name, after=after, limit=limit)
 
     # ------------------------------------------------------------ waiting
 
+    @checked
     def address(self, name: str) -> AddressValue:
         """The master's address as a trio-util `AsyncValue`. It changes once a promotion is on disk::
 
             address = sentinel.address("orders")
             await address.wait_value(lambda now: now != old)
 
-        If the master is removed or the sentinel stops, it keeps its last value.
+        If the master is removed or the sentinel stops, it keeps its last value. If a predicate raises an exception, the
+        task that waits gets it.
         """
-        return self._running.address_value(name)
+        value: AddressValue = self._running.addresses.setdefault(name, AddressValue(self._running.address(name)))
+        return value
 
     @overload
     def events(self) -> EventStream[Event]: ...
@@ -169,9 +182,10 @@ class Sentinel:
     @overload
     def events(self, first: type[A], second: type[B], third: type[C], /) -> EventStream[A | B | C]: ...
     @overload
-    def events(self, *kinds: type[Event]) -> EventStream[Event]: ...
-    def events(self, *kinds: type[Any]) -> EventStream[Any]:
-        """Subscribe to all events, or to the given classes of `trio_sentinel.events`::
+    def events(self, *kinds: EventKind | Iterable[EventKind]) -> EventStream[Event]: ...
+    def events(self, *kinds: EventKind | Iterable[EventKind]) -> EventStream[Any]:
+        """Subscribe to all events, or to some. A kind is a class of `trio_sentinel.events`, its name, or a Pub/Sub
+        channel or pattern such as ``"+switch-master"``. The stream always yields event objects::
 
             async with sentinel.events(events.MasterSwitched) as switches:
                 async for switch in switches: ...
@@ -179,12 +193,14 @@ class Sentinel:
         The stream ends with the sentinel. A reader that falls more than 1024 events behind gets those, and then
         EventReaderTooSlow.
         """
-        return self._running.publisher.open_stream(kinds=kinds)
+        return self._running.publisher.open_stream(wants=event_filter(kinds) if kinds else None)
 
+    @checked
     async def wait_entries(self, after: int | None = None) -> tuple[JournalEntry, ...]:
         """Wait for journal entries with an ID above `after`, by default new ones."""
         return await self._running.until_over(lambda: self._running.journal.wait_entries(after))
 
+    @checked
     async def wait_ready(self, name: str | None = None) -> None:
         """Wait until a failover of one or all masters would work. There is no timeout; `status` shows the blockers."""
         while True:
@@ -193,15 +209,26 @@ class Sentinel:
                 return
             await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
 
-    async def wait_master(self, name: str, *, other_than: Address | None = None) -> Address:
+    @checked
+    async def wait_master(self, name: str, *, other_than: AddressLike | None = None) -> Address:
         """Wait until the master's address differs from `other_than`, and return it."""
+        old = None if other_than is None else to_address("other_than", other_than)
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()
             address = self._running.address(name)
-            if address != other_than:
+            if old is None or not self._is_master(name, address, old):
                 return address
             await self._running.wait_change()
+
+    def _is_master(self, name: str, master: Address, given: Address) -> bool:
+        """An application may know the master by its host name, by its IP address, or by its relay."""
+        state = self._running.bridge.state
+        if state.same_host(master.host, given.host):
+            return given.port in (master.port, state.extras.relay.port_of(name, master))
+        if not state.ip(given.host) and not state.settings.resolve_hostnames:
+            raise ValueError(f"other_than must have an IP address, not {given.host!r}, since resolve_hostnames is off")
+        return False
 
     async def wait_shutdown(self) -> None:
         """Wait for a client's SHUTDOWN, which is accepted only during this call."""
@@ -209,6 +236,7 @@ class Sentinel:
 
     # ------------------------------------------------------------ changing
 
+    @checked
     async def failover(self, name: str, *, coordinated: bool = False, wait: bool = False) -> None:
         """Force a failover (``SENTINEL FAILOVER``).
 
@@ -226,7 +254,7 @@ class Sentinel:
             return
         ends = (events.FailoverStarted, events.FailoverAborted, events.MasterSwitched)
         gone = (events.MasterReset, events.MasterRemoved)
-        async with self._running.publisher.open_stream(kinds=(*ends, *gone)) as stream:
+        async with self._running.publisher.open_stream(wants=event_filter((ends, gone))) as stream:
             await ask()
             begun = False
             async for event in stream:
@@ -243,13 +271,14 @@ class Sentinel:
                         raise FailoverFailed(f"the failover of {name} was aborted because the master was reset")
         raise trio.ClosedResourceError("this sentinel has been stopped")
 
+    @checked
     async def switchover(
         self,
         name: str,
         *,
-        to: Address | None = None,
+        to: AddressLike | None = None,
         zone: str | None = None,
-        within: float = 10.0,
+        within: Seconds = 10.0,
         reason: str = "",
         force: bool = False,
     ) -> SwitchoverReport:
@@ -266,7 +295,7 @@ class Sentinel:
             CommandRefused: it cannot start; `plan_switchover` lists all reasons.
             FailoverFailed: it was aborted. The master is unchanged unless the message names another.
         """
-        timeout_ms = to_ms(within)
+        timeout_ms, to = _ms("within", within), _target(to)
         return await self._promote(
             commands.SWITCHOVER, name=name, to=to, zone=zone, timeout_ms=timeout_ms, reason=reason, force=force
         )
@@ -275,8 +304,8 @@ class Sentinel:
         """Check the values as RESP does, and feed the request; that request, and its answer."""
         assert command.action is not None
         self._running.must_run()
-        checked, bridge = command.check(**values), self._running.bridge
-        asked = command.action.request(bridge.state, checked, Origin(reason=checked["reason"]), bridge.wall_ms())
+        valid, bridge = command.check(**values), self._running.bridge
+        asked = command.action.request(bridge.state, valid, Origin(reason=valid["reason"]), bridge.wall_ms())
         return asked, await self._running.ask(lambda number: replace(asked, request=number))
 
     async def _promote(self, command: OperatorCommand, **values: Any) -> SwitchoverReport:
@@ -289,42 +318,52 @@ class Sentinel:
         assert answer.moved is not None
         return report_of_move(asked.name, answer.moved)
 
-    def plan_switchover(self, name: str, *, to: Address | None = None, zone: str | None = None) -> SwitchoverReport:
+    @checked
+    def plan_switchover(self, name: str, *, to: AddressLike | None = None, zone: str | None = None) -> SwitchoverReport:
         """A dry run of `switchover`."""
-        bridge, checked = self._running.bridge, commands.SWITCHOVER.check(to=to, zone=zone)
+        bridge, valid = self._running.bridge, commands.SWITCHOVER.check(to=_target(to), zone=zone)
         master = bridge.state.masters[name]
-        to = server_of(bridge.state, master, checked["to"])
-        return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), to, checked["zone"])
+        target = server_of(bridge.state, master, valid["to"])
+        return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), target, valid["zone"])
 
+    @checked
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
         """Promote the best replica even if none is eligible (``SENTINEL RESCUE``). This can lose data. Raises the same
         errors as `switchover`."""
         return await self._promote(commands.RESCUE, name=name, reason=reason)
 
+    @checked
     def plan_rescue(self, name: str) -> SwitchoverReport:
         """A dry run of `rescue`, including what would be lost."""
         bridge = self._running.bridge
         return plan_of_rescue(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
-    async def pause(self, name: str | None, seconds: float, *, reason: str = "") -> OrderReport | None:
+    @checked
+    async def pause(self, name: str | None, seconds: Seconds, *, reason: str = "") -> OrderReport | None:
         """Pause automatic failover of one master, or all if `name` is None. Returns the pause once all live sentinels
         have it, or after three seconds; None if it has already ended. A longer active pause is kept and returned. In a
         minority partition, this and the other operator commands raise CommandRefused (``NOQUORUM``)."""
-        return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
+        return await self._set_override(commands.PAUSE, name=name, length_ms=_ms("seconds", seconds), reason=reason)
 
+    @checked
     async def resume(self, name: str | None, *, reason: str = "") -> None:
         """End a pause."""
         await self._run(commands.RESUME, name=name, reason=reason)
 
-    async def forget(self, name: str, member: str, *, reason: str = "", fenced: bool = False) -> OrderReport | None:
+    @checked
+    async def forget(
+        self, name: str, member: AddressLike, *, reason: str = "", fenced: bool = False
+    ) -> OrderReport | None:
         """Make all sentinels forget a replica or sentinel that is down, given as ``host:port`` or sentinel ID. Returns
         like `pause`; None if another sentinel still reaches it. `fenced` asserts that the member cannot act, so no
         majority is needed."""
+        member = address_text("member", member)
         return await self._set_override(commands.FORGET, name=name, member=member, reason=reason, fenced=fenced)
 
-    async def drain(self, machine: str, *, reason: str = "") -> None:
+    async def drain(self, machine: AddressLike, *, reason: str = "") -> None:
         """Move all masters off a host or ``host:port``, and return when it is safe to stop. Nothing there is promoted
         until it restarts or `end_drain` is called. There is no timeout; `OrderReport.awaits` shows the blockers."""
+        machine = address_text("machine", machine)
         while True:
             try:
                 await self._run(commands.DRAIN, machine=machine, reason=reason, timeout_ms=DRAIN_AGAIN_MS)
@@ -333,9 +372,9 @@ class Sentinel:
                 if refused.code != "GIVENUP" or str(drain_of(machine)) not in [o.order for o in self.standing_orders]:
                     raise
 
-    async def end_drain(self, machine: str, *, reason: str = "") -> None:
+    async def end_drain(self, machine: AddressLike, *, reason: str = "") -> None:
         """End a drain."""
-        await self._run(commands.RETURN, machine=machine, reason=reason)
+        await self._run(commands.RETURN, machine=address_text("machine", machine), reason=reason)
 
     @property
     def standing_orders(self) -> tuple[OrderReport, ...]:
@@ -351,22 +390,23 @@ class Sentinel:
                 await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
         return next((one for one in self.standing_orders if one.order == text), None)
 
+    @checked
     async def monitor(self, name: str, host: str, port: int, quorum: int) -> None:
         """Start monitoring a master (``SENTINEL MONITOR``)."""
         requests.check_text("name", name)
-        requests.check_text("host", host)
-        requests.check_number("port", port)
-        requests.check_number("quorum", quorum)
+        requests.check_text("host", to_host("host", host))
         requests.refuse_control((name, host), 2, "MONITOR")
         requests.checked_quorum(quorum)
         requests.checked_host(is_ip(host) or (self.settings.resolve_hostnames and await self._running.is_found(host)))
         requests.checked_port(port)
         await self._running.ask(lambda number: MonitorAsked(number, name, Address(host, port), quorum))
 
+    @checked
     async def remove(self, name: str) -> None:
         """Stop monitoring a master (``SENTINEL REMOVE``)."""
         await self._running.ask(lambda number: RemoveAsked(number, name))
 
+    @checked
     async def reset(self, name: str) -> None:
         """Forget and rediscover a master's replicas and sentinels (``SENTINEL RESET``)."""
         if name not in self.masters:
@@ -376,11 +416,12 @@ class Sentinel:
     async def set(self, name: str, *old: str, **settings: Unpack[MasterChanges]) -> None:
         """Change a master's settings atomically (``SENTINEL SET``): ``set("orders", quorum=3, down_after=5.0)``.
         `deny_scripts_reconfig` does not apply. `old` is deprecated."""
+        name = convert("name", name, str)
         scripts = requests.ScriptRules(locked=False, is_executable=disk.is_executable)
         if old:
             from trio_sentinel import deprecated
 
-            argv = tuple(map(encode, deprecated.setting(name, old)))
+            argv = tuple(map(encode, deprecated.setting(name, _words(old))))
             await self._running.ask(requests.settings_change(argv, scripts))
             return
         options = requests.settings_of(_in_ms(settings), scripts)
@@ -392,7 +433,7 @@ class Sentinel:
         if old:
             from trio_sentinel import deprecated
 
-            change = requests.globals_change(tuple(map(encode, deprecated.global_setting(old))), self.settings)
+            change = requests.globals_change(tuple(map(encode, deprecated.global_setting(_words(old)))), self.settings)
         if change.loglevel is not None:
             self._running.port.set_loglevel(change.loglevel)
         await self._running.ask(lambda number: GlobalsSetAsked(number, change.settings))
@@ -426,15 +467,32 @@ for _kind in (
     setattr(_kind, "__getattr__", _old_field)  # noqa: B010 - type checkers must not learn of it
 
 
+def _target(to: AddressLike | None) -> Address | None:
+    """Port 0 stands for the only server on a host."""
+    return None if to is None else to_address("to", to, default_port=0)
+
+
+def _words(old: tuple[Any, ...]) -> tuple[str, ...]:
+    if not all(isinstance(word, str) for word in old):
+        raise TypeError("settings must be keyword arguments, as in quorum=3; pass a dict as **settings")
+    return old
+
+
+def _ms(name: str, seconds: Seconds) -> int:
+    try:
+        return to_ms(seconds)
+    except (TypeError, ValueError) as error:
+        raise type(error)(f"{name} {error}") from None
+
+
 def _in_ms(settings: MasterChanges) -> dict[str, SettingValue]:
     """The settings with the names and the unit of the model."""
     found: dict[str, SettingValue] = {}
     for name, value in cast("dict[str, Any]", settings).items():
         if any(option.is_time and option.keyword == name for option in OPTIONS.values()):
-            try:
-                found[f"{name}_ms"] = to_ms(value)
-            except (TypeError, ValueError) as error:
-                raise type(error)(f"{name} {error}") from None
+            found[f"{name}_ms"] = _ms(name, value)
+        elif name == "rename_command":
+            found[name] = convert(name, value, tuple[str, str])
         else:
             found[name] = os.fspath(value) if isinstance(value, os.PathLike) else value
     return found

@@ -6,15 +6,18 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable, Iterator, Mapping
+from datetime import timedelta
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, get_type_hints
 
-from attrs import fields
+from attrs import evolve, fields
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from trio_sentinel.arguments import to_host
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.library.config import Monitor, SentinelConfig, Tls
+from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.wire import lexer
 from trio_sentinel.wire.conf import directives
@@ -72,6 +75,7 @@ def _octal(value: Any) -> bytes:
 
 def to_ms(seconds: object) -> int:
     """A time in the unit of the protocol. Raises TypeError or ValueError."""
+    seconds = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
     _must_be("a number of seconds", seconds, int, float)
     assert isinstance(seconds, int | float)
     if not math.isfinite(seconds):
@@ -86,10 +90,10 @@ def _ms(value: Any) -> bytes:
 
 
 def _whole_seconds(value: Any) -> bytes:
-    _must_be("a number of seconds", value, int, float)
-    if value != value // 1:
+    seconds, rest_ms = divmod(to_ms(value), 1000)
+    if rest_ms:
         raise ValueError("must be whole seconds")
-    return b"%d" % value
+    return b"%d" % seconds
 
 
 def _port(value: Any) -> bytes:
@@ -145,6 +149,23 @@ def _written(place: str, writer: Writer, value: object) -> bytes:
         raise ConfigError(f"{place}: {error}") from None
 
 
+def _converted(place: str, value: object, hint: Any) -> Any:
+    try:
+        return convert(place, value, hint)
+    except (TypeError, ValueError) as error:
+        raise ConfigError(str(error)) from None
+
+
+def with_declared_types(config: SentinelConfig) -> SentinelConfig:
+    """Convert the lists, dicts and tables. A directive is checked when its line is written. Raises ConfigError."""
+    changes = {
+        name: _converted(f"SentinelConfig.{name}", getattr(config, name), hint)
+        for name, hint in get_type_hints(SentinelConfig).items()
+        if name.replace("_", "-") not in directives.KINDS and name not in OF_SENTINEL
+    }
+    return evolve(config, **changes)
+
+
 def _changed(settings: SentinelConfig | Tls | Monitor) -> Iterator[tuple[str, Any]]:
     """The fields that do not have their default."""
     for each in fields(type(settings)):
@@ -154,7 +175,7 @@ def _changed(settings: SentinelConfig | Tls | Monitor) -> Iterator[tuple[str, An
 
 
 def _pairs(place: str, head: bytes, pairs: Mapping[str, str]) -> Iterator[Line]:
-    for old, new in pairs.items():
+    for old, new in _converted(place, pairs, Mapping[str, str]).items():
         yield Line(place, b" ".join((head, _written(place, _text, old), _written(place, _text, new))))
 
 
@@ -192,7 +213,11 @@ def _tls_lines(tls: Tls) -> Iterator[Line]:
 def _master_lines(master: Monitor) -> Iterator[Line]:
     place = f"Monitor({master.name!r}, {master.host!r}, {master.port!r}, quorum={master.quorum!r})"
     name = _written(place, _text, master.name)
-    address = _written(place, _text, master.host) + b" " + _written(place, _number, master.port)
+    address = (
+        _written(place, lambda host: _text(to_host("host", host)), master.host)
+        + b" "
+        + _written(place, _number, master.port)
+    )
     yield Line(place, b" ".join((b"sentinel monitor", name, address, _written(place, _number, master.quorum))))
     for option, value in _changed(master):
         if option in OF_MASTER:

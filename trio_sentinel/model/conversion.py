@@ -61,6 +61,8 @@ def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
     is_single = isinstance(value, str | bytes | Mapping) or not isinstance(value, Iterable)
     if value is None or (is_single and inner[0] is int):  # a number could also mean how many
         return _UNFIT
+    if kind is Iterable and not is_single:  # it may be endless
+        return (convert(f"each item of {name}", one, inner[0]) for one in value)
     items = (value,) if is_single else tuple(value)
     hints = inner if kind is tuple and ... not in inner else inner[:1] * len(items)
     if len(hints) != len(items):

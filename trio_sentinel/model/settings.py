@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import force_setattr
 
 from trio_sentinel.model.reasons.hosts import usable_host
-from trio_sentinel.model.structs import StrPath, hiding, paths_as_text
+from trio_sentinel.model.structs import StrPath, convert_fields, hiding
 from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 
 DEFAULT_DOWN_AFTER_MS = 30_000
@@ -94,18 +94,19 @@ class Detect(Struct, frozen=True, kw_only=True):
     accept unconfirmed ones for up to 4 s after the promotion."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         for name, (least_s, most_s) in (("crash_after", CRASH_AFTER_S), ("host_after", HOST_AFTER_S)):
             if (seconds := getattr(self, name)) is not None and not least_s <= seconds <= most_s:
                 raise ValueError(f"'{name}' must be {least_s} to {most_s} seconds, not {seconds:g}")
 
     @property
     def crash_after_ms(self) -> Millis | None:
-        """The same in ms."""
+        """`crash_after` in milliseconds."""
         return None if self.crash_after is None else round(1000 * self.crash_after)
 
     @property
     def host_after_ms(self) -> Millis | None:
-        """The same in ms."""
+        """`host_after` in milliseconds."""
         return None if self.host_after is None else round(1000 * self.host_after)
 
 
@@ -117,12 +118,13 @@ class Balancers(Struct, frozen=True, kw_only=True):
     replica. Writes are paused for that much longer. Off by default."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         if not 0 <= self.notice <= LONGEST_NOTICE_S:
             raise ValueError(f"'notice' must be 0 to {LONGEST_NOTICE_S} seconds, not {self.notice:g}")
 
     @property
     def notice_ms(self) -> Millis:
-        """The same in ms."""
+        """`notice` in milliseconds."""
         return round(1000 * self.notice)
 
 
@@ -139,7 +141,7 @@ class Salvage(Struct, frozen=True, kw_only=True):
     """Overwrite the server anyway after this many seconds (1 to 600)."""
 
     def __post_init__(self) -> None:
-        paths_as_text(self)
+        convert_fields(self)
         if not self.dir or "\0" in str(self.dir):
             raise ValueError("'dir' must be the path of a directory")
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
@@ -167,6 +169,7 @@ class Zones(Struct, frozen=True, kw_only=True):
     """Zones into which only an operator may move a master."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         force_setattr(self, "hosts", {_host_key(host): zone for host, zone in self.hosts.items()})
         if not all(zone.strip() for zone in (*self.hosts.values(), *self.exclude)):
             raise ValueError("the name of a zone must not be empty")
@@ -193,6 +196,7 @@ class Expected(Struct, frozen=True, kw_only=True):
     """The number of servers, including the master."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         for name, value in (("sentinels", self.sentinels), ("servers", self.servers)):
             if value is not None and value < 1:
                 raise ValueError(f"'{name}' must be at least 1, not {value}")
@@ -212,6 +216,7 @@ class Relay(Struct, frozen=True, kw_only=True):
     to its relay's port, and that of another sentinel to its discovery port."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         for address, port in self.addresses.items():
             if Address.read(address) is None or not 1 <= port <= HIGHEST_PORT:
                 raise ValueError(f"'addresses' must map HOST:PORT to a port, unlike {address!r} = {port}")

@@ -1,9 +1,9 @@
-"""What structs of msgspec lack: fields that are hidden from a `repr`, paths, and attributes that are set quickly."""
+"""What structs of msgspec lack: fields hidden from a `repr`, type checks, and attributes that are set quickly."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, TypeVar, get_type_hints
 
 from msgspec import Struct
 from msgspec.structs import force_setattr
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     StrPath: TypeAlias = str | _PathLike
 else:
-    StrPath = str  # as msgspec reads it from a file, and as `paths_as_text` leaves it
+    StrPath = str  # as msgspec reads it from a file, and as `convert_fields` leaves it
 
 S = TypeVar("S", bound=Struct)
 
@@ -34,11 +34,18 @@ def hiding(*hidden: str) -> Callable[[object], str]:
     return shown
 
 
-def paths_as_text(struct: Struct) -> None:
-    """For `__post_init__`: replace each path object with its string."""
-    for name in struct.__struct_fields__:
-        if hasattr(value := getattr(struct, name), "__fspath__"):
-            force_setattr(struct, name, value.__fspath__())
+def convert_fields(table: Struct) -> None:
+    """For `__post_init__` of a table that applications construct: msgspec checks types only when it decodes.
+
+    Defaults are skipped, so that a daemon without such settings never loads the converters."""
+    defaults = dict(zip(reversed(table.__struct_fields__), reversed(table.__struct_defaults__), strict=False))
+    for name in table.__struct_fields__:
+        value, default = getattr(table, name), defaults.get(name, ...)
+        if value is not default and not (value == {} and hasattr(default, "factory")):
+            from trio_sentinel.model.conversion import convert
+
+            kind = type(table)
+            force_setattr(table, name, convert(f"{kind.__name__}.{name}", value, get_type_hints(kind)[name]))
 
 
 def often_set(struct: type[S]) -> type[S]:

@@ -134,7 +134,7 @@ class EventStream(Generic[E_co]):
 
     _send: trio.MemorySendChannel[Any]
     _receive: trio.MemoryReceiveChannel[Any]
-    _kinds: tuple[type[Any], ...] = ()
+    _wants: Callable[[Event], bool] | None = None
     _too_slow: bool = False
 
     async def __aenter__(self) -> EventStream[E_co]:
@@ -158,7 +158,7 @@ class EventStream(Generic[E_co]):
 
     def _hear(self, event: Event) -> bool:
         """Take one event; False when the buffer is full, and then this was the last."""
-        if self._kinds and not isinstance(event, self._kinds):
+        if self._wants is not None and not self._wants(event):
             return True
         try:
             self._send.send_nowait(event)
@@ -382,14 +382,16 @@ class EventPublisher:
 
     # ------------------------------------------------------------ watchers
 
-    def open_stream(self, buffer: int = STREAM_BUFFER, kinds: tuple[type[Any], ...] = ()) -> EventStream[Any]:
-        """Every event that is announced from now on, or only those of some `kinds`.
+    def open_stream(
+        self, buffer: int = STREAM_BUFFER, wants: Callable[[Event], bool] | None = None
+    ) -> EventStream[Any]:
+        """Every event that is announced from now on, or only those that it `wants`, which must not raise.
 
         It ends when the publisher closes. A reader that is more than `buffer` events behind still gets those, then
         EventReaderTooSlow is raised. So a stream that is no longer read ends when its buffer is full.
         """
         send, receive = trio.open_memory_channel[Any](buffer)
-        stream: EventStream[Any] = EventStream(send, receive, kinds)
+        stream: EventStream[Any] = EventStream(send, receive, wants)
         if self._closed:
             stream._end()
         else:

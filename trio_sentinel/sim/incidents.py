@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from attrs import Factory, define, frozen
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
@@ -264,6 +265,7 @@ class Task:
     seed: int
 
 
+@checked
 def tasks(plan: Plan, *, runs: int, first_seed: int = 0) -> Iterator[Task]:
     """Yield `runs` tasks for each incident, interleaved."""
     for seed in range(first_seed, first_seed + runs):
@@ -271,6 +273,7 @@ def tasks(plan: Plan, *, runs: int, first_seed: int = 0) -> Iterator[Task]:
             yield Task(plan, incident, seed)
 
 
+@checked
 def sample(task: Task) -> Sample:
     """Run a task and measure it."""
     if task.incident not in INCIDENTS:
@@ -313,6 +316,7 @@ def sample(task: Task) -> Sample:
     )
 
 
+@checked
 def simulate_incident(plan: Plan, incident: str, *, seed: int = 0) -> Sample:
     """Simulate one of the INCIDENTS once. Raises KeyError for an unknown one."""
     return sample(Task(plan, incident, seed))
@@ -364,6 +368,7 @@ class IncidentResults:
         return sum(len(samples) for samples in self.samples.values())
 
 
+@checked
 def recommendations(results: IncidentResults) -> Iterator[str]:
     """Advice for an operator, based on the results."""
     for name, samples in results.samples.items():

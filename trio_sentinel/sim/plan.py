@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from typing import get_type_hints
+
 from attrs import evolve, field, frozen
 from msgspec.structs import replace
 
+from trio_sentinel.arguments import checked
+from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.diagnosis.layout import Layout
 from trio_sentinel.model.diagnosis.layout import warnings as warnings
 from trio_sentinel.model.settings import ExtraSettings
@@ -15,7 +19,11 @@ MOST = 250
 
 @frozen(kw_only=True)
 class Plan(Layout):
-    """A master, its replicas and sentinels, and their zones."""
+    """A master, its replicas and sentinels, and their zones.
+
+    `settings` is a `trio_sentinel.model.settings.MasterSettings`, or its fields as a dict:
+    ``Plan(settings={"quorum": 2, "down_after_ms": 5000})``.
+    """
 
     name: str = "mymaster"
     extras: ExtraSettings = field(factory=ExtraSettings)
@@ -32,6 +40,8 @@ class Plan(Layout):
 
     def __attrs_post_init__(self) -> None:
         """Raises ValueError for a deployment that cannot exist."""
+        for name, hint in get_type_hints(Plan).items():
+            object.__setattr__(self, name, convert(f"Plan.{name}", getattr(self, name), hint))
         settings, latency_ms = self.settings, self.latency_ms
         places = {"servers": self.servers, "sentinels": self.sentinels}
         for what, zones in places.items():
@@ -54,6 +64,7 @@ def require(fact: bool, otherwise: str) -> None:
         raise ValueError(otherwise)
 
 
+@checked
 def distribute(zones: int, *, replicas: int, sentinels: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Spread servers and sentinels over the zones round-robin. Raises ValueError if `zones` is below 1."""
     if zones < 1:
@@ -61,6 +72,7 @@ def distribute(zones: int, *, replicas: int, sentinels: int) -> tuple[tuple[int,
     return tuple(n % zones for n in range(replicas + 1)), tuple(n % zones for n in range(sentinels))
 
 
+@checked
 def parse_zones(words: str) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Parse zones such as ``ms,rs,rs`` (master, replica, sentinel). Raises ValueError for other letters, or without
     exactly one master."""

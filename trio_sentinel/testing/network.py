@@ -38,6 +38,8 @@ class Network:
     cut: set[tuple[str, str]] = field(factory=set)
     places: dict[str, str] = field(factory=dict)
     """The process that connects from a loopback address."""
+    dead: set[str] = field(factory=set)
+    """The places whose hosts have no power."""
     _healed: RepeatedEvent = field(factory=RepeatedEvent)
 
     def source(self, place: str) -> str:
@@ -66,9 +68,14 @@ class Network:
         self.cut.clear()
         self._healed.set()
 
+    def revive(self, place: str) -> None:
+        """Connect a dead host again. Partitions remain."""
+        self.dead.discard(place)
+        self._healed.set()
+
     def reaches(self, one: str, other: str) -> bool:
         """Whether bytes pass between them."""
-        return (one, other) not in self.cut
+        return (one, other) not in self.cut and self.dead.isdisjoint((one, other))
 
     async def wait_reaches(self, one: str, other: str) -> None:
         """Wait until bytes pass between them."""
@@ -133,14 +140,14 @@ class Entrance:
     @contextmanager
     def silent(self) -> Iterator[None]:
         """Inside the block, no packet is acknowledged and no connection is accepted, refused or closed, as on a dead
-        host. At its end, the whole network heals. Raises OSError."""
-        self.network.separate([frozenset({self.place}), frozenset({CLIENT, *self.network.places.values()})])
+        host. Raises OSError."""
         self._require_ttl(MAX_TTL)
+        self.network.dead.add(self.place)
         try:
             yield
         finally:
             self._require_ttl(0)
-            self.network.heal()
+            self.network.revive(self.place)
 
     def _require_ttl(self, least: int) -> None:
         for sock in self._sockets:

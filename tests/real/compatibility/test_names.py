@@ -12,6 +12,7 @@ CALLED_BY_US = {
     "trio_sentinel.BlockingMaster.after_fork",
     "trio_sentinel.FollowedMaster.run",
     "trio_sentinel.reports.status.Master",  # the model's own class, which that module imports
+    "trio_sentinel.wire.conf.extras.paths_as_text",  # a helper that this module imported
 }
 """Public by their names only."""
 

@@ -246,3 +246,19 @@ def test_an_old_server_can_be_cut_off_and_replaced() -> None:
         assert deployment.wait_master(other_than=old) != old
         deployment.heal()
         wait_for(lambda: role_if_it_answers(old) == "slave")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "options", [{}, {"durable": 1, "relay": True, "wait_for_fence": False}], ids=["plain", "relay"]
+)
+def test_a_dead_host_is_detected_and_can_return(options: dict) -> None:
+    with LocalDeployment(down_after=10, host_after=0.5, **options) as here:
+        downs = here._running()[0].events("+sdown")
+        old = here.kill(power=True)
+        assert here.wait_master(other_than=str(old)) != old
+        assert here._loop.call(anext, downs).host_silent
+        for place in (old, here.kill(list(here.sentinels[0]), power=True)):
+            here.restart(str(place))
+            with redis.Redis(*place) as client:
+                assert client.ping()

@@ -9,6 +9,7 @@ from typing import Any
 
 from attrs import evolve, frozen
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.model import events as e
 from trio_sentinel.model.values import Address, Kind, RunId
 from trio_sentinel.sim.fast.cluster import SERVER_PORT
@@ -93,6 +94,7 @@ class Columns:
             yield f"{clock if n == 0 else ' ' * len(clock)}{' ' * indent}{line}"
 
 
+@checked
 def timeline(report: Report, *, width: int = 120, last: int | None = None, details: bool = False) -> Iterator[str]:
     """Render a run's processes, events and lost writes as lines of text. `last` keeps only the last events, or those
     before a finding. `details` shows all events and fields."""

@@ -15,6 +15,7 @@ import attrs
 import trio
 import trio.testing
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.sim.full.cluster import DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
@@ -80,11 +81,13 @@ def draw_full(seed: int, profile: Profile | None = None) -> Options:
     )
 
 
+@checked
 def run_full(seed: int) -> Report:
     """Run a seed in the full simulation."""
     return run_full_options(draw_full(seed))
 
 
+@checked
 def run_full_options(options: Options, extra: ExtraOptions | None = None) -> Report:
     """Run one deployment in the full simulation; `extra` defaults to that of the seed. Cannot be called inside Trio."""
     if options.serve:

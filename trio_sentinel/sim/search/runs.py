@@ -8,6 +8,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings, Salvage
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
@@ -119,11 +120,13 @@ def sentinel_host(options: Options, number: int) -> str:
     return server_ip(0, number) if options.is_recommended or options.shares_hosts else f"10.9.1.{number}"
 
 
+@checked
 def run(seed: int) -> Report:
     """Run a seed in the fast simulation."""
     return run_options(draw(seed))
 
 
+@checked
 def run_options(options: Options) -> Report:
     """Run one deployment through faults, repair and a final failover. Any exception is a finding."""
     report = Report(options=options)

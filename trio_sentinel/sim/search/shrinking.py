@@ -13,6 +13,7 @@ from typing import Any
 import attrs
 from attrs import define
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.report import Report
 from trio_sentinel.sim.search.runs import WARM_UP_MS, Run, run_catching, run_options
@@ -43,6 +44,7 @@ class Shrinking:
         return True
 
 
+@checked
 def shrink(report: Report, *, runs: int = 200, seconds: float = 60.0, run: Run = run_options) -> Report:
     """A shorter run that violates the same property, or `report` if none is found within `runs` and `seconds`. For the
     full simulation, pass ``run=run_full_options``. Raises ValueError if nothing is violated."""

@@ -14,6 +14,7 @@ from typing import TypeAlias
 
 from attrs import Factory, define, evolve, frozen
 
+from trio_sentinel.arguments import checked
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.errors import StartupError
 from trio_sentinel.sim.search.loss_totals import LossTotals
@@ -235,6 +236,7 @@ def without_collector() -> Iterator[None]:
 OnReport: TypeAlias = Callable[[Totals, Report], None]
 
 
+@checked
 def soak(
     seeds: Iterable[int],
     *,

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.structs import StrPath, hiding, paths_as_text
+from trio_sentinel.model.structs import StrPath, convert_fields, hiding
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
 
@@ -38,6 +38,7 @@ class Http(Struct, frozen=True, kw_only=True):
     """Serve HTTPS, with the certificates of the sentinel's TLS port."""
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         if Address.read(self.listen) is None:
             raise ValueError("'listen' must be HOST:PORT, such as \"127.0.0.1:8080\"")
 
@@ -53,7 +54,7 @@ class Peers(Struct, frozen=True, kw_only=True):
     """Sentinels that are trusted without authentication, by ID or ``host:port``."""
 
     def __post_init__(self) -> None:
-        paths_as_text(self)
+        convert_fields(self)
         _refuse_empty(secret_file=self.secret_file)
 
 
@@ -70,7 +71,7 @@ class Journal(Struct, frozen=True, kw_only=True):
     """How many days to keep entries."""
 
     def __post_init__(self) -> None:
-        paths_as_text(self)
+        convert_fields(self)
         _refuse_empty(path=self.path)
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
             if value < 1:
@@ -100,7 +101,7 @@ class Notify(Struct, frozen=True, kw_only=True):
     __repr__ = hiding("webhook", "urls")
 
     def __post_init__(self) -> None:
-        paths_as_text(self)
+        convert_fields(self)
         _refuse_empty(webhook=self.webhook, secret_file=self.secret_file)
 
 
@@ -133,7 +134,7 @@ class Kubernetes(Struct, frozen=True, kw_only=True):
     """A directory with the files ``token``, ``ca.crt`` and ``namespace``. They are reread for each request."""
 
     def __post_init__(self) -> None:
-        paths_as_text(self)
+        convert_fields(self)
         _refuse_empty(account_dir=self.account_dir)
         for name in (*self.services.values(), *(() if self.namespace is None else (self.namespace,))):
             if DNS_LABEL.fullmatch(name) is None:

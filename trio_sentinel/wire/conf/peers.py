@@ -37,6 +37,11 @@ def peer_proofs(
     Raises:
         ConfigError: the secret is too short, or an entry of `admit` is invalid.
     """
+    from trio_sentinel.model.conversion import convert
+
+    if not isinstance(secret, str | bytes | bytearray):  # a path must not become the secret
+        raise TypeError(f"secret must be str or bytes, not {type(secret).__name__}; for a file, use Peers")
+    require, admit = convert("require", require, bool), convert("admit", admit, Iterable[str])
     keys = read_keys(secret.encode() if isinstance(secret, str) else secret, path=path)
     ids, addresses = [], []
     for entry in admit:
