@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import ast
-import copy
 import importlib
 import inspect
 import re
@@ -14,6 +13,9 @@ from itertools import groupby
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, NamedTuple
+
+import attrs
+import msgspec
 
 import trio_sentinel
 from tests.project import generated
@@ -25,8 +27,19 @@ HEAD: Final = """\
 Import each name from the package in its section's title, or else from `trio_sentinel`. For examples, see
 [library.md](library.md), [follow.md](follow.md) and [testing.md](testing.md).
 
-Times are in seconds unless the name ends in `_ms`. Optional settings without a stated default are None or empty.
-Settings are named after [the directives](configuration.md). Obvious types are omitted; the package has full type hints.
+Arguments after `*` must be passed by name. Times are in seconds unless the name ends in `_ms`, and settings are named
+after [the directives](configuration.md). [Other forms of an argument](library.md#passing-arguments) are converted.
+
+| type | meaning |
+|---|---|
+| `AddressLike` | An `Address`, `"host:port"` or `(host, port)`. |
+| `Place` | The address of a server or sentinel, a simulated sentinel's name, or `CLIENT`. |
+| `Seconds` | An `int`, a `float` or a `datetime.timedelta`. |
+| `StrPath` | A `str` or a `pathlib.Path`. |
+| `EventKind` | An [event class](#events), its name, or a Pub/Sub channel. |
+| `Millis`, `Epoch` | An `int`: a time in milliseconds, and an election's epoch. |
+| `RunId` | A `str` with the ID of a sentinel or a server process. |
+| `Moment` | A `datetime.datetime` with a time zone. |
 
 <!-- Generated: python -m tests.project.reference -->
 """
@@ -75,16 +88,13 @@ IN_A_LINE: Final = "`trio_sentinel.sim`: searching for bugs"
 """The classes of this section are shown without their members."""
 LIKE_ANOTHER: Final = "BlockingMaster"
 """Its methods are described under `FollowedMaster`."""
-WITH_DEFAULTS: Final = {*SECTIONS["Running a sentinel"].split(), "Plan"}
-"""Classes that users construct. They only receive the others, so those defaults do not matter."""
-WITH_HEADING: Final = {"SentinelConfig", "Tls", "Sentinel", "FollowedMaster", "LocalDeployment", "Deployment"}
+CONSTRUCTED: Final = {*SECTIONS["Running a sentinel"].split(), "Address", "Plan", "Task", "IncidentResults"}
+"""Classes whose fields users pass as arguments. They only receive the others, so those are shown without a call."""
+WITH_HEADING: Final = {*CONSTRUCTED, "Sentinel", "FollowedMaster", "LocalDeployment", "Deployment"}
 """All other classes are items of a list."""
 TABLES: Final = "Http Peers Journal Notify Kubernetes Detect Balancers Relay Expected Salvage Zones"
-"""configuration.md has the defaults and meanings of these classes' fields."""
-PLAIN_TYPES: Final = {"str", "int", "float", "bool", "StrPath", "Millis", "Epoch"}
-"""Fields of these types are shown without them."""
-SHOWN_TYPES: Final = re.compile("Literal|Unpack|SSLContext|Address|Callable")
-"""Arguments are shown with their types only if these match."""
+"""configuration.md has the meanings of these classes' fields."""
+WIDTH: Final = 100
 
 
 @cache
@@ -111,61 +121,81 @@ def text_of(docstring: str) -> str:
     return re.sub(r"(\n- .*)\n\n- raises", r"\1\n- raises", "\n\n".join(blocks))
 
 
-def signature_of(node: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
-    """The signature as a caller sees it, without the obvious types."""
-    bare = copy.deepcopy(node.args)
-    for argument in ast.walk(bare):
-        if isinstance(argument, ast.arg) and not SHOWN_TYPES.search(ast.unparse(argument)):
-            argument.annotation = None
-    arguments = re.sub(r"^(self|cls)(, )?", "", ast.unparse(bare)).removeprefix("/, ")
+class Source(str):
+    """Text that `inspect.Signature` shows without quotes."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
+def default_of(owner: Any, parameter: inspect.Parameter) -> Any:
+    """A default as one would write it. A factory is called."""
+    value = parameter.default
+    if value is attrs.NOTHING:
+        value = attrs.fields_dict(owner)[parameter.name].default.factory()
+    elif repr(value) == "<factory>":
+        value = next(one for one in msgspec.structs.fields(owner) if one.name == parameter.name).default_factory()
+    if value is parameter.empty or isinstance(value, int | float | str | tuple | dict | None):
+        return value
+    if isinstance(value, msgspec.Struct):
+        return Source(f"{type(value).__name__}()")
+    return Source(next(name for name, one in vars(inspect.getmodule(owner)).items() if one is value))
+
+
+def arguments_of(value: Any, types: Mapping[str, str]) -> str:
+    """The real parameters in parentheses, with the types as the source spells them."""
+    shown = [
+        one.replace(annotation=Source(types[name]), default=default_of(value, one))
+        for name, one in inspect.signature(value).parameters.items()
+        if name != "self"
+    ]
+    return re.sub(r"Annotated\[(.*?), AS_GIVEN\]", r"\1", str(inspect.Signature(shown)))
+
+
+def block_of(signature: str) -> str:
+    """A signature as a code block, with one argument on each line if it is long."""
+    if len(signature) > WIDTH:
+        name, arguments, result = re.fullmatch(r"(\w+)\((.*)\)(.*)", signature).groups()
+        lines = "".join(f"    {one},\n" for one in re.split(r", (?=\*|\w+: )", arguments))
+        signature = f"{name}(\n{lines}){result}"
+    return f"```py\n{signature}\n```"
+
+
+def signature_of(node: ast.FunctionDef | ast.AsyncFunctionDef, function: Any) -> str:
+    """The signature as a caller sees it."""
+    arguments = arguments_of(function, function.__annotations__)
     result = "None" if node.returns is None else ast.unparse(node.returns)
     if "asynccontextmanager" in map(ast.unparse, node.decorator_list):
         result = result.replace("AsyncIterator", "AsyncContextManager")
     awaited = isinstance(node, ast.AsyncFunctionDef) and not result.startswith("Async")
-    return f"{'await ' if awaited else ''}{node.name}({arguments})" + ("" if result == "None" else f" -> {result}")
+    return f"{'await ' if awaited else ''}{node.name}{arguments} -> {result}"
 
 
 class Member(NamedTuple):
-    """A field or property with its type and default, or a method with its signature as `name`."""
+    """A field or property with its type, or a method with its signature as `name`."""
 
     name: str
     kind: str = ""
     about: str = ""
-    default: str = ""
 
     @property
     def code(self) -> str:
-        if not self.kind or self.kind in PLAIN_TYPES:
-            return f"`{self.name}{self.default and '='}{self.default}`"
-        return f"`{self.name}: {self.kind}{self.default and ' = '}{self.default}`"
+        return f"`{self.name}: {self.kind}`" if self.kind else f"`{self.name}`"
 
     @property
     def item(self) -> str:
         return f"- {self.code}: {self.about}"
 
 
-def defaults_of(kind: type[Any]) -> dict[str, str]:
-    """The defaults of a class's fields, except empty collections."""
-    values = {name: one.default for name, one in inspect.signature(kind).parameters.items()}
-    simple = int | float | str | tuple | None
-    return {name: repr(value) for name, value in values.items() if isinstance(value, simple) and value != ()}
-
-
-def field_of(name: str, kind: str, about: str, default: str) -> Member:
-    """A field. A plain optional type is omitted if the default or the description shows that it can be None."""
-    plain = kind.removesuffix(" | None")
-    if plain in PLAIN_TYPES and (default or "None" in about):
-        return Member(name, plain, about, default)
-    return Member(name, kind, about, "" if default == "None" else default)
-
-
-def members_of(node: ast.ClassDef, defaults: Mapping[str, str]) -> Iterator[Member]:
+def members_of(node: ast.ClassDef, kind: type[Any]) -> Iterator[Member]:
     """The public fields, properties and methods."""
     for member, after in zip(node.body, [*node.body[1:], None], strict=True):
         if isinstance(member, ast.AnnAssign) and not (name := ast.unparse(member.target)).startswith("_"):
             said = after.value.value if isinstance(after, ast.Expr) and isinstance(after.value, ast.Constant) else ""
             about = text_of(str(said))
-            yield field_of(name, ast.unparse(member.annotation), about, defaults.get(name, ""))
+            yield Member(name, ast.unparse(member.annotation), about)
         elif isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef) and not member.name.startswith("_"):
             marks = [ast.unparse(mark) for mark in member.decorator_list]
             said = text_of(ast.get_docstring(member) or "").replace("\n\nRaises ", " Raises ")
@@ -173,23 +203,27 @@ def members_of(node: ast.ClassDef, defaults: Mapping[str, str]) -> Iterator[Memb
             if "property" in marks and member.returns is not None:
                 yield Member(member.name, ast.unparse(member.returns), said)
             elif "overload" not in marks:
-                yield Member(signature_of(member), about=said)
+                yield Member(signature_of(member, getattr(kind, member.name)), about=said)
 
 
-def constructor_of(node: ast.ClassDef) -> Iterator[str]:
-    """The signature and docstring of a documented ``__init__``."""
-    for member in node.body:
-        if isinstance(member, ast.FunctionDef) and member.name == "__init__" and (said := ast.get_docstring(member)):
-            yield from (f"`{signature_of(member).replace('__init__', node.name)}`", text_of(said))
+def body_of(kind: type[Any], members: list[Member]) -> Iterator[str]:
+    """How a class is constructed, if users do that, and then what its instances have besides."""
+    name = kind.__name__
+    if name in CONSTRUCTED:
+        arguments = inspect.signature(kind).parameters
+        yield block_of(name + arguments_of(kind, {one.name: one.kind for one in members}))
+        if name not in TABLES.split():
+            yield "\n".join(f"- `{one.name}`: {one.about}" for one in members if one.name in arguments and one.about)
+        members = [one for one in members if one.name not in arguments]
+    elif kind.__init__.__doc__:
+        yield from (block_of(name + arguments_of(kind, kind.__init__.__annotations__)), text_of(kind.__init__.__doc__))
+    if members:
+        yield from ("Properties and methods:", "\n".join(items_of(members)))
 
 
 def in_a_line(members: Iterable[Member]) -> str:
-    """Members without a description. Fields with the same type share it."""
-    groups: dict[str, list[Member]] = {}
-    for member in members:
-        shares = member.kind and member.kind not in PLAIN_TYPES and not member.default
-        groups.setdefault(member.kind if shares else member.name, []).append(member)
-    return ", ".join(same[0]._replace(name=", ".join(one.name for one in same)).code for same in groups.values())
+    """Members without their descriptions."""
+    return ", ".join(member.code for member in members)
 
 
 def items_of(members: Iterable[Member]) -> Iterator[str]:
@@ -200,11 +234,8 @@ def items_of(members: Iterable[Member]) -> Iterator[str]:
 
 
 def named(name: str, about: str, members: Iterable[Member]) -> str:
-    """A small class as one list item. Fields without a description follow its name."""
-    fields = list(members)
-    plain = in_a_line(member for member in fields if not member.about)
-    head = f"- **`{name}`**{plain and f' ({plain})'}: {about}"
-    return "\n".join([head, *(f"    {member.item}" for member in fields if member.about)])
+    """A small class as one list item."""
+    return "\n".join([f"- **`{name}`**: {about}", *(f"    {item}" for item in items_of(members))])
 
 
 def node_of(value: Any) -> ast.stmt:
@@ -215,18 +246,12 @@ def node_of(value: Any) -> ast.stmt:
     return next(one for one in tree_of(source).body if getattr(one, "name", None) == value.__name__)
 
 
-def fields_of(kind: type[Any]) -> list[str]:
-    """The names of an event's fields."""
-    node = node_of(kind)
-    assert isinstance(node, ast.ClassDef)
-    return [member.name for member in members_of(node, {}) if member.kind and member.name != "durable"]
-
-
-def event_of(kind: type[Any]) -> Member:
-    """An event's name, its own fields, and the first sentence of its docstring."""
-    fields = ", ".join(name for name in fields_of(kind) if name not in {"subject", "at_ms"})
+def event_of(kind: type[Any]) -> str:
+    """An event's name, the first sentence of its docstring, and its own fields."""
+    own = set(kind.__struct_fields__) - {"subject"}
+    fields = in_a_line(one for one in members_of(node_of(kind), kind) if one.name in own)
     about = text_of(kind.__doc__ or "").split(". ")[0].rstrip(".") + "."
-    return Member(f"{kind.__name__}({fields})", about=about)
+    return named(kind.__name__, f"{about} Fields: {fields}." if fields else about, ())
 
 
 def events_of(module: ModuleType) -> str:
@@ -235,10 +260,10 @@ def events_of(module: ModuleType) -> str:
     kinds = [one for one in classes if hasattr(one, "durable")]
     return "\n\n".join(
         [
-            "Many events also have `at_ms`, the monotonic time. `model/events.py` has the details.",
-            "\n".join(items_of(event_of(one) for one in kinds if "subject" not in fields_of(one))),
-            "The following events also have a `subject`: the master, replica or sentinel concerned.",
-            "\n".join(items_of(event_of(one) for one in kinds if "subject" in fields_of(one))),
+            "The field `at_ms` is a monotonic time. `model/events.py` describes the other fields.",
+            "\n".join(event_of(one) for one in kinds if "subject" not in one.__struct_fields__),
+            "The following events also have a `subject`: the server or sentinel concerned.",
+            "\n".join(event_of(one) for one in kinds if "subject" in one.__struct_fields__),
         ]
     )
 
@@ -257,20 +282,20 @@ def entry(name: str, home: ModuleType = trio_sentinel) -> str:
     if isinstance(node, ast.ClassDef):
         bases = [one for one in value.__mro__[:0:-1] if one.__module__.startswith("trio_sentinel.")]
         hidden = [node_of(one) for one in bases if not hasattr(trio_sentinel, one.__name__)]
-        defaults = defaults_of(value) if name in WITH_DEFAULTS else {}
-        members = [m for one in (*hidden, node) if isinstance(one, ast.ClassDef) for m in members_of(one, defaults)]
+        members = [m for one in (*hidden, node) if isinstance(one, ast.ClassDef) for m in members_of(one, value)]
         if name in TABLES.split():
-            fields = in_a_line(Member(member.name) for member in members)
-            return f"- **`{name}`** ({fields}): see [`[{name.lower()}]`](configuration.md#{name.lower()})."
+            about = f"The arguments are the keys of [`[{name.lower()}]`](configuration.md#{name.lower()})."
         if name == "Reason":
-            return named(name, "See [reasons.md](reasons.md).", (Member(member.name) for member in members))
+            return named(
+                name, "See [reasons.md](reasons.md).", (Member(member.name, member.kind) for member in members)
+            )
         if name not in WITH_HEADING:
             return named(name, about.replace("\n\n", " "), members)
-        return "\n\n".join([f"### `{name}`", about, *constructor_of(node), "\n".join(items_of(members))])
+        return "\n\n".join([f"### `{name}`", about, *body_of(value, members)])
     assert isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
-    signature = signature_of(node)
+    signature = signature_of(node, value)
     if "\n\n    " in about:
-        return f"### `{name}`\n\n`{signature}`\n\n{about}"
+        return f"### `{name}`\n\n{block_of(signature)}\n\n{about}"
     about = about.replace("\n\n- ", "\n- ").replace("\n\n", " ").replace("\n", "\n    ")
     return f"- `{signature}`: {about}"
 
@@ -303,8 +328,7 @@ def page() -> str:
                 short = title == IN_A_LINE and inspect.isclass(value)
                 found.append(named(word, text_of(value.__doc__), ()) if short else entry(word, home))
         parts.append(part(title, found))
-    text = re.sub(r"tuple\[(\w+), \.\.\.\]", r"Sequence[\1]", "\n".join(parts))
-    return re.sub(r"\n{3,}", "\n\n", text)
+    return re.sub(r"\n{3,}", "\n\n", "\n".join(parts))
 
 
 if __name__ == "__main__":
