@@ -16,7 +16,8 @@ TRIMMED: Final = b" \t\r\n"
 """What is stripped from both ends of a line."""
 
 _ESCAPED: Final = {10: b"\\n", 13: b"\\r", 9: b"\\t", 8: b"\\b", 7: b"\\a", 0x22: b'\\"', 0x5C: b"\\\\"}
-_BARE: Final = re.compile(rb"[!-~]+")
+_BARE: Final = re.compile(r"[!#-&(-~]+")
+"""Printable ASCII, without spaces and quotes."""
 _UNSHOWN: Final = re.compile(rb"[^ !#-\[\]-~]")
 
 
@@ -50,5 +51,4 @@ def _escaped(found: re.Match[bytes]) -> bytes:
 
 def word(value: str) -> bytes:
     """`value` without quotes if every reader takes it as one word, else with. For names, addresses and numbers."""
-    raw = encode(value)
-    return raw if _BARE.fullmatch(raw) and b'"' not in raw and b"'" not in raw else quoted(value)
+    return value.encode() if _BARE.fullmatch(value) else quoted(value)

@@ -113,7 +113,8 @@ def judged_links(s: Situation, timers: Iterable[Timer], now_ms: Millis) -> list[
         elif isinstance(timer, MasterObservation) and timer.rules_due_ms <= now_ms:
             concerned = (one.link for one in timers_of(s, s.state.masters[timer.master]) if isinstance(one, _LINKS))
             found.update(dict.fromkeys(concerned))
-    found.update((observed.link, None) for observed in s.connect_queue.under_way)
+    for observed in s.connect_queue.under_way:
+        found[observed.link] = None
     return list(found)
 
 

@@ -84,19 +84,15 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
         READER: ledger.readers,
         MEMORY_ONLY: ledger.memory_only,
     }
-    for kind, addresses in lists.items():
-        wanted += [(kind, [*map(str, address)], []) for address in addresses]
+    wanted += [(kind, [*map(str, address)], []) for kind, addresses in lists.items() for address in addresses]
     for address, run_id, has_caught_up in ledger.processes:
         wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
     wanted += [(MISSED, [*map(str, (*address, missed_ms))], []) for address, missed_ms in ledger.missed]
     if ledger.is_empty and ledger.newest is not None:
         wanted.append((EMPTY, [ledger.newest], []))
+    owner = b"%s %s %d" % (lexer.word(master.name), lexer.word(master.address.host), master.address.port)
     for kind, first, optional in wanted if master.histories else ():
-        start = _STARTS[kind] + b"%s %s %d" % (
-            lexer.word(master.name),
-            lexer.word(master.address.host),
-            master.address.port,
-        )
+        start = _STARTS[kind] + owner
         while optional and len(start) + sum(1 + len(word) for word in (*first, *optional)) > MOST:
             del optional[0]
         words = (*first, *optional)
