@@ -44,6 +44,8 @@ class AppClient(Client):
     options: Callable[[], dict[str, Any]]
     proxies: Sequence[Address] = ()
     """After an error it tries the next one."""
+    trusts_replies: bool = False
+    """Behind the relay it sends no WAIT, since the reply is the confirmation."""
     _used: dict[str, Any] | None = None
     _redis: redis.Redis | None = None
 
@@ -56,16 +58,18 @@ class AppClient(Client):
             else:
                 self._redis = Sentinel(self.sentinels, sentinel_kwargs=options, **options).master_for(MASTER)
         pipeline = self._redis.pipeline(transaction=False)
-        for command in (("MULTI",), ("SET", f"write:{number}", number), ("EXEC",), ("WAIT", *wait)):
+        waiting = [] if self.trusts_replies else [("WAIT", *wait)]
+        for command in (("MULTI",), ("SET", f"write:{number}", number), ("EXEC",), *waiting):
             pipeline.execute_command(*command)
         try:
-            *_, result, replicas = pipeline.execute(raise_on_error=False)
+            _, _, result, *waited = pipeline.execute(raise_on_error=False)
             if not isinstance(result, list):
                 raise redis.ConnectionError(repr(result))
         except redis.RedisError:
             self.close()
             self._used = None if self.proxies else self._used
             raise
+        (replicas,) = waited or [1]
         yield replicas if isinstance(replicas, int) else 0
 
     def close(self) -> None:

@@ -42,6 +42,12 @@ class User:
     earlier: str | None = None
     """The commit that sets the deployment up, unless the working tree does."""
 
+    @property
+    def has_setups(self) -> bool:
+        """Whether the first version has `--setup`, and thus the relay. Before 0.3.0, it was durable without one."""
+        search = ["git", "grep", "--quiet", "-e", "--setup", self.earlier or "HEAD", "trio_sentinel/cli/init.py"]
+        return subprocess.run(search, cwd=ROOT, check=False).returncode == 0
+
     def check_out(self, commit: str | None) -> None:
         """Replace the workstation's checkout. None is the working tree."""
         checkout = self.workstation.root / "root/trio-sentinel"
@@ -69,7 +75,7 @@ class User:
 
     def follow(self, heading: str, block: int = 0) -> str:
         """Type one block of a section; its output."""
-        option = "" if self.earlier else f" --setup {self.setup}"
+        option = f" --setup {self.setup}" if self.has_setups else ""
         return self.type(re.sub(r" --setup \w+", option, blocks(heading)[block]))
 
     def type(self, commands: str) -> str:

@@ -2,7 +2,8 @@
 takes. Then two clients write, one through the sentinels and one through HAProxy, during faults and changes.
 
 The run fails if a command of the manual fails, a confirmed write is lost, or `status` does not return to ok. A
-switchover, a reboot and a change of the set-up may lose no write at all. The first run
+switchover, a reboot and a change of the set-up or version may lose no write at all. With `--upgrade-from` a release
+that has the relay, HAProxy's client sends no WAIT, and each reply to it counts as a confirmation. The first run
 builds an image in build/systemd, which needs debootstrap, and micromamba for Valkey.
 """
 
@@ -43,7 +44,13 @@ UPGRADE: tuple[Step, ...] = (
     *(faults.kill, changes.upgrade, faults.partition, changes.roll_back, faults.kill),
     *(changes.upgrade, faults.reboot_all),
 )
-LOSSLESS: tuple[Step, ...] = (changes.switchover, changes.change_setup, faults.reboot)
+LOSSLESS: tuple[Step, ...] = (
+    changes.switchover,
+    changes.change_setup,
+    changes.upgrade,
+    changes.roll_back,
+    faults.reboot,
+)
 """These may not lose unconfirmed writes either."""
 STEPS: dict[str, Step] = {
     _name(step): step
@@ -62,9 +69,7 @@ STEPS: dict[str, Step] = {
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--steps", nargs="*", choices=STEPS, default=list(STEPS), metavar="STEP", help=", ".join(STEPS))
     parser.add_argument("--setup", choices=("available", "durable"), default="available")
-    parser.add_argument(
-        "--upgrade-from", metavar="COMMIT", help="set up with that release's default; upgrade, and roll back"
-    )
+    parser.add_argument("--upgrade-from", metavar="COMMIT", help="set up with that release; upgrade, and roll back")
     parser.add_argument("--migrate", action="store_true", help="instead, replace Debian's redis-sentinel and roll back")
 
 
@@ -128,6 +133,7 @@ def _under_load(site: Site, steps: Sequence[Step]) -> None:
         AppClient(sentinels, 0.02, options=lambda: site.options, proxies=proxies, **settings)
         for proxies in ((), [(host.address, 7379) for host in site.hosts])
     ]
+    clients[1].trusts_replies = bool(site.user.earlier) and site.user.has_setups
     print(f"{'step':14}{'seconds':>8}{'confirmed':>11}{'lost':>6}   longest gap: Sentinel, HAProxy", flush=True)
     with Writer(clients=clients) as writer:
         _wait_writes(writer)
