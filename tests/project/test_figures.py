@@ -7,7 +7,8 @@ import sys
 
 import pytest
 
-from tests.lab.size.run import downtime_s
+from tests.lab.size.faults import crash
+from tests.lab.size.run import Column, Outcome, downtime_s, median_of
 from tests.tools.bench import work
 from tests.tools.figures import pages
 
@@ -15,6 +16,12 @@ from tests.tools.figures import pages
 def test_downtime_is_the_sum_of_the_noticeable_gaps_since_the_fault_or_else_the_longest() -> None:
     assert downtime_s([0.0, 5.0, 5.01, 7.01, 7.02, 8.02], since=5.005) == pytest.approx(3.0)
     assert downtime_s([0.0, 0.01, 0.05, 0.06], since=0.0) == pytest.approx(0.04)
+
+
+def test_each_figure_of_several_runs_is_its_own_median() -> None:
+    outcomes = [Outcome(9.0, 0, 20.0), Outcome(2.0, 70, 10.0), Outcome(1.0, 5, 90.0)]
+    runs = [Column("drop-in", 1, {crash: one}, {"memory": one.lost}) for one in outcomes]
+    assert median_of(runs) == Column("drop-in", 1, {crash: Outcome(2.0, 5, 20.0)}, {"memory": 5})
 
 
 @pytest.mark.long

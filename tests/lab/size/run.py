@@ -1,8 +1,9 @@
 """Runs eight faults under a steady writer, with Redis Sentinel, the drop-in and both set-ups of `init`. It prints the
 time without writes and the lost writes, and then the time, memory and disk that the hosts need.
 
-The run fails if the available set-up is more than 3 s slower than Redis Sentinel, or if a planned operation of either
-set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about 40 minutes.
+The run fails if the available set-up is more than 3 s slower than Redis Sentinel or loses a write in a planned
+operation, or if the durable set-up loses any. It needs 8 GB of memory, 15 GB of disk in build/size, and
+40 minutes for each run with 1 GB.
 """
 
 from __future__ import annotations
@@ -12,10 +13,11 @@ import itertools
 import shutil
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
+from statistics import median_high
 
-from attrs import Factory, define, frozen
+from attrs import Factory, astuple, define, frozen
 
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.processes import REPOSITORY
@@ -23,11 +25,12 @@ from tests.lab.harness.servers import Flavour
 from tests.lab.harness.writer import Writer
 from tests.lab.size import faults, load
 from tests.lab.size.faults import FAULTS, Scene
-from tests.lab.size.site import AVAILABLE, SETUPS, STOCK, UNSERVED, Site, open_site
+from tests.lab.size.site import AVAILABLE, DURABLE, SETUPS, STOCK, UNSERVED, Site, open_site
 from tests.tools.figures.pages import table
 
 FOLDER = REPOSITORY / "build/size"
 TOLERANCE_S, NOTICED_S = 3, 0.25
+HOSTS = 3
 PLANNED = (faults.switchover, faults.rolling_restart)
 Fault = Callable[[Scene], None]
 
@@ -50,13 +53,26 @@ class Column:
     setup: str
     megabytes: int
     outcomes: dict[Fault, Outcome] = Factory(dict)
-    resources: dict[str, str] = Factory(dict)
+    sizes: dict[str, int] = Factory(dict)
+    """In bytes."""
+
+
+def median_of(runs: Sequence[Column]) -> Column:
+    """Each figure is the median of its own values, so one cell can combine two runs."""
+    first = runs[0]
+    outcomes = {
+        fault: Outcome(*map(median_high, zip(*(astuple(one.outcomes[fault]) for one in runs), strict=True)))
+        for fault in first.outcomes
+    }
+    sizes = {name: median_high(one.sizes[name] for one in runs) for name in first.sizes}
+    return Column(first.setup, first.megabytes, outcomes, sizes)
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     names = [fault.__name__ for fault in FAULTS]
     parser.add_argument("--megabytes", type=int, nargs="+", default=[1000], help="one or more sizes (default: 1000)")
     parser.add_argument("--rate", type=int, default=3000, help="writes a second (default: 3000)")
+    parser.add_argument("--runs", type=int, default=1, help="report the medians of this many runs (default: 1)")
     parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
     parser.add_argument("--faults", nargs="+", choices=names, default=names)
     parser.add_argument("--servers", type=Flavour, default=Flavour.REDIS70, help="redis-7.0, or chosen for TEST_SERVER")
@@ -65,22 +81,28 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     shutil.rmtree(FOLDER, ignore_errors=True)
     FOLDER.mkdir(parents=True)
-    columns = []
+    columns, wrong = [], []
     for megabytes in options.megabytes:
         load.write_dump(dump := FOLDER / "dump.rdb", megabytes * load.KEYS_PER_MB)
-        columns += [_measure(Column(setup, megabytes), dump, options) for setup in options.setups]
+        runs = [  # the set-ups alternate, so that a slow period of the machine affects them all
+            [_measure(Column(setup, megabytes), number, dump, options) for setup in options.setups]
+            for number in range(1, options.runs + 1)
+        ]
+        columns += map(median_of, zip(*runs, strict=True))
+        wrong += _forbidden_losses(itertools.chain(*runs))
         dump.unlink()
     head = [one.setup + f", {one.megabytes:,} MB" * (len(options.megabytes) > 1) for one in columns]
     rows = [[FAULTS[fault], *(str(one.outcomes[fault]) for one in columns)] for fault in columns[0].outcomes]
     print(table(["time without writes, and acknowledged writes lost", *head], rows), end="\n\n")
-    print(table(["", *head], ([name, *(one.resources[name] for one in columns)] for name in columns[0].resources)))
-    wrong = list(_judge(columns))
+    resources = [*map(_resources, columns)]
+    print(table(["", *head], ([name, *(one[name] for one in resources)] for name in resources[0])))
+    wrong += _slower_than_stock(columns)
     print(*wrong, f"verdict: {'bad' if wrong else 'good'}; the logs are in {FOLDER}", sep="\n")
     return int(bool(wrong))
 
 
-def _measure(column: Column, dump: Path, options: argparse.Namespace) -> Column:
-    directory = FOLDER / f"{column.setup.split()[0].lower()}-{column.megabytes}"
+def _measure(column: Column, number: int, dump: Path, options: argparse.Namespace) -> Column:
+    directory = FOLDER / f"{column.setup.split()[0].lower()}-{column.megabytes}-{number}"
     with open_site(directory, options.servers, column.setup, dump) as site:
         client = load.Application(
             [(host.address, SENTINEL_PORT) for host in site.hosts],
@@ -99,7 +121,11 @@ def _measure(column: Column, dump: Path, options: argparse.Namespace) -> Column:
                 column.outcomes[fault] = outcome = _take(fault, site, writer, client)
                 print(f"  {directory.name}, {fault.__name__}: {outcome!r}", file=sys.stderr, flush=True)
         writing_s = time.monotonic() - began - sum(one.without_writes_s for one in column.outcomes.values())
-        column.resources = _resources(column, site, used)
+        column.sizes = {
+            "`used_memory` at the start": used,
+            "peak memory of a host": site.memory,
+            "peak disk of a host": site.disk,
+        }
         kept = sum(map(client.sizes.get, writer.acknowledged)) - sum(one.lost for one in column.outcomes.values())
         print(f"  {directory.name}: {kept / writing_s:,.0f} writes a second", file=sys.stderr, flush=True)
     for host in site.hosts:
@@ -130,25 +156,32 @@ def downtime_s(kept_at: Sequence[float], since: float) -> float:
     return max(*gaps, sum(gap for gap in gaps if gap > NOTICED_S))
 
 
-def _resources(column: Column, site: Site, used: int) -> dict[str, str]:
+def _resources(column: Column) -> dict[str, str]:
     rows = {}
     for fault, text, count in (
-        (faults.rolling_restart, "one reboot, until the host is in sync", len(site.hosts)),
+        (faults.rolling_restart, "one reboot, until the host is in sync", HOSTS),
         (faults.power_failure, "power failure, until all are in sync", 1),
     ):
         if fault in column.outcomes:
             rows[text] = f"{column.outcomes[fault].settled_s / count:.0f} s"
-    sizes = {"`used_memory` at the start": used, "peak memory of a host": site.memory, "peak disk of a host": site.disk}
-    return rows | {text: f"{count / 1e6:,.0f} MB" for text, count in sizes.items()}
+    return rows | {text: f"{count / 1e6:,.0f} MB" for text, count in column.sizes.items()}
 
 
-def _judge(columns: Sequence[Column]) -> Iterator[str]:
-    stock = {one.megabytes: one.outcomes for one in columns if one.setup == STOCK}
-    for column in (one for one in columns if one.setup not in UNSERVED):
+def _forbidden_losses(runs: Iterable[Column]) -> Iterator[str]:
+    """Every run counts, since a median would hide a rare loss."""
+    for column in (one for one in runs if one.setup not in UNSERVED):
         for fault, outcome in column.outcomes.items():
-            where = f"WRONG: {column.setup}, {column.megabytes} MB, {fault.__name__}"
-            if fault in PLANNED and outcome.lost:
-                yield f"{where}: writes were lost"
-            other = stock.get(column.megabytes, {}).get(fault, outcome)
-            if column.setup == AVAILABLE and outcome.without_writes_s > other.without_writes_s + TOLERANCE_S:
-                yield f"{where}: more than {TOLERANCE_S} s slower than {STOCK}"
+            if outcome.lost and (fault in PLANNED or column.setup == DURABLE):
+                yield _finding(column, fault, "writes were lost")
+
+
+def _slower_than_stock(columns: Sequence[Column]) -> Iterator[str]:
+    stock = {one.megabytes: one.outcomes for one in columns if one.setup == STOCK}
+    for column in (one for one in columns if one.setup == AVAILABLE):
+        for fault, other in stock.get(column.megabytes, {}).items():
+            if column.outcomes[fault].without_writes_s > other.without_writes_s + TOLERANCE_S:
+                yield _finding(column, fault, f"more than {TOLERANCE_S} s slower than {STOCK}")
+
+
+def _finding(column: Column, fault: Fault, what: str) -> str:
+    return f"WRONG: {column.setup}, {column.megabytes} MB, {fault.__name__}: {what}"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import signal
+import subprocess
 import sys
 import time
 import traceback
@@ -59,6 +60,7 @@ def main() -> int:
     if "load-balancers" in names and (missing := balancers.missing()) is not None:  # now, and not after two hours
         sys.exit(missing)
     compile_all()
+    commit = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], text=True).strip()
     failed = []
     for name in names:
         began_s = time.monotonic()
@@ -68,9 +70,10 @@ def main() -> int:
             traceback.print_exc()
             failed.append(name)
             continue
+        text += f"\n\n<!-- measured at {commit}, in {time.monotonic() - began_s:.0f} s -->"
         pages.PERFORMANCE.write_text(page := pages.with_block(pages.PERFORMANCE.read_text(), name, text))
         pages.README.write_text(readme.with_figures(pages.README.read_text(), page))
-        print(f"{name}, in {time.monotonic() - began_s:.0f} s\n\n{text}\n", flush=True)
+        print(f"{name}\n\n{text}\n", flush=True)
     if failed:
         print(f"not measured: {', '.join(failed)}")
     return int(bool(failed))

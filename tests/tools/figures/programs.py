@@ -162,7 +162,7 @@ def history(seed: int) -> str:
 
 def size() -> str:
     """Two tables: the faults with 1 GB of data, and what the hosts need."""
-    return "\n\n".join("\n".join(_table_in(part)) for part in _output("tests.lab size").split("\n\n"))
+    return "\n\n".join("\n".join(_table_in(part)) for part in _output("tests.lab size --runs 3").split("\n\n"))
 
 
 def relay() -> str:

@@ -11,5 +11,5 @@ from tests.tools.figures.pages import blocks, with_block
 
 def with_figures(readme: str, performance: str) -> str:
     """The README with the figures of that page."""
-    faults, _ = blocks(performance)["size"].split("\n\n")
+    faults, *_ = blocks(performance)["size"].split("\n\n")
     return with_block(readme, "faults", faults)
