@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -18,7 +19,7 @@ from tests.lab.harness.servers import redis7_missing
 def run(words: str, *more: str, limit_s: float = 600, story: Path | None = None) -> None:
     """Run a scenario, which must find nothing wrong. `story` is a file to show if it does."""
     if missing := hosts_missing():
-        pytest.skip(f"left out: several hosts, because {missing}")
+        pytest.skip(missing)
     command = [sys.executable, "-m", "tests.lab", *words.split(), *more]
     done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, timeout=limit_s, check=False)
     assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{read_text(story) if story else ''}"
@@ -93,7 +94,7 @@ def test_a_reboot_and_a_power_cut_of_all_hosts_are_told_apart() -> None:
 @pytest.mark.long
 def test_sentinel_clients_of_the_durable_set_up_of_init_lose_no_write_and_no_job() -> None:
     if missing := redis7_missing():
-        pytest.skip(f"left out: TLS between hosts, because {missing}")
+        pytest.skip(missing)
     run("relay --sentinel-clients --times 1 --faults replicas-stall frozen-serve partition")
 
 
@@ -104,5 +105,21 @@ def test_sentinel_clients_of_the_durable_set_up_of_init_lose_no_write_and_no_job
 def test_no_acknowledged_write_is_lost_when_all_hosts_lose_power(tmp_path: Path) -> None:
     """Both replicas are rewriting their files after a full resynchronisation, and the master's host returns late."""
     if missing := redis7_missing() or compiler_missing():
-        pytest.skip(f"left out: power failures, because {missing}")
+        pytest.skip(missing)
     run("power --seed 4 --rounds 1", "--logs", str(tmp_path), story=tmp_path / "4" / "timeline.txt")
+
+
+@pytest.mark.real
+@pytest.mark.long
+@pytest.mark.timeout(660)
+@pytest.mark.parametrize(
+    "scenario",
+    ["relay --times 1 --faults switchover partition", "import --setup durable", "workers --faults switchover"],
+    ids=lambda words: words.split()[0],
+)
+def test_the_files_of_init_keep_their_promise_behind_haproxy(scenario: str) -> None:
+    if missing := redis7_missing():
+        pytest.skip(missing)
+    if shutil.which("haproxy") is None:
+        pytest.skip("haproxy is not installed (apt-get install haproxy)")
+    run(scenario)

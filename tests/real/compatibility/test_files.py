@@ -1,19 +1,21 @@
 """What an earlier version has stored is understood: its identity, what was set while it ran, and its journal."""
 
+import json
 import shutil
 import time
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from trio_sentinel import ANY_PORT, Monitor, SentinelConfig, open_sentinel
 from trio_sentinel.adapters import journal_file
 from trio_sentinel.cli import main
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.serve import aof_tail, data_files, server_conf
+from trio_sentinel.serve import aof_tail, checkpoints, data_files, server_conf
 
 STORED = sorted(Path(__file__).parent.glob("files-*"))
-FORMAT_3, FORMAT_4 = (Path(__file__).with_name(f"format-{number}") for number in (3, 4))
+FORMAT_3, FORMAT_4, FORMAT_5 = (Path(__file__).with_name(f"format-{number}") for number in (3, 4, 5))
 
 
 @pytest.mark.parametrize("stored", STORED, ids=lambda path: path.name)
@@ -107,3 +109,38 @@ async def test_the_marker_and_the_files_of_serve_of_format_4(tmp_path: Path) -> 
         .render()
         .startswith(" position=1:5439+30,whole ")
     )
+
+
+async def test_the_journal_of_format_5(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Copied from a running sentinel, so all entries are still in SQLite's write-ahead log. ``history.json`` is what
+    that version reported."""
+    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(FORMAT_5, tmp_path, dirs_exist_ok=True)
+    path = tmp_path / "sentinel.conf"
+    path.write_text(old := path.read_text().replace('dir "/"', f'dir "{tmp_path}"'))
+    async with open_sentinel(path) as sentinel:
+        assert sentinel.id.startswith("fb5f777a")
+        history = msgspec.to_builtins(await sentinel.history())
+    then = json.loads((tmp_path / "history.json").read_text())
+    expected = [*(one["failover"] for one in then["failovers"]), *then["data_losses"]]
+    found = json.loads(json.dumps([*history["failovers"], *history["data_losses"]]))
+    assert [{name: new[name] for name in one} for one, new in zip(expected, found, strict=True)] == expected
+    assert set(old.splitlines()) <= set(path.read_text().splitlines())
+
+
+def test_a_tail_salvage_of_format_5(capsys: pytest.CaptureFixture[str]) -> None:
+    (salvage,) = FORMAT_5.glob("salvage/*")
+    assert main(["salvage", str(salvage), "--commands"]) == 0
+    assert capsys.readouterr().out.splitlines() == ["SELECT 0", r'SET lost "caf\xc3\xa9"', "INCR count"]
+
+
+def test_the_checkpoints_and_the_title_of_format_5(tmp_path: Path) -> None:
+    """The directory of a master that was replaced and resynchronised."""
+    shutil.copytree(FORMAT_5 / "server", tmp_path, dirs_exist_ok=True)
+    conf = server_conf.read(["redis-server", "--dir", str(tmp_path), "--appendonly", "yes"], lambda _: [])
+    found = [(one.offset, one.is_master) for one in checkpoints.read_checkpoints(conf)]
+    assert found == [(321, True), (2122, True), (9322, False), (10462, False)]
+    title = Title.parse(text := "{title} {listen-addr} {server-mode} position=base+119 relay=17391")
+    assert title.position is not None
+    assert (title.relay_port, title.render()) == (17391, text)
