@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import signal
+from collections import Counter
 
 import hypothesis
 import pytest
@@ -15,12 +17,20 @@ hypothesis.settings.register_profile("quick", deadline=None, max_examples=25)  #
 hypothesis.settings.load_profile("no deadline")
 os.environ["TRIO_SENTINEL_PROFILE"] = "none"  # no test may reach the sentinels in the developer's own profile
 
+OLDER = re.compile(r"redis[-_]?[67]", re.IGNORECASE)
+
 
 def pytest_configure() -> None:
     """A shell that runs the tests in the background makes them ignore SIGINT. What they start would ignore it as well,
     and a test of Ctrl-C would wait for ever."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """`make test` uses the bundled Valkey. The variants of its tests for older servers belong to `make long`."""
+    if item.get_closest_marker("needs_redis7") or (item.get_closest_marker("real") and OLDER.search(item.name)):
+        item.add_marker("long")
 
 
 @pytest.hookimpl(trylast=True)  # after pytest has grouped the tests by their fixtures
@@ -43,19 +53,7 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Name every check that was left out because something is not installed here."""
-    left_out: dict[str, list[str]] = {}
-    for report in terminalreporter.stats.get("skipped", []):
-        if isinstance(report.longrepr, tuple):
-            reason = report.longrepr[2].removeprefix("Skipped: ")
-            left_out.setdefault(reason, []).append(report.nodeid)
-    if not left_out:
-        terminalreporter.write_line("No check of this run was left out.")
-        return
-    terminalreporter.section("left out")
-    for reason, names in sorted(left_out.items()):
-        terminalreporter.write_line(f"{len(names)} not made: {reason}")
-        for name in sorted(names):
-            terminalreporter.write_line(f"    {name}")
-    if any("redis" in reason.lower() for reason in left_out):
-        terminalreporter.write_line("To make them all on Debian or Ubuntu: apt-get install redis-server redis-sentinel")
+    """One line for each cause of skipped tests, such as a missing program. ``-rs`` lists the tests."""
+    causes = Counter(one.longrepr[2].removeprefix("Skipped: ") for one in terminalreporter.stats.get("skipped", []))
+    for cause, count in sorted(causes.items()):
+        terminalreporter.write_line(f"{count:4} skipped: {cause}")

@@ -19,7 +19,7 @@ from trio_sentinel.kubernetes.launch import MORE_EXTRAS
 from trio_sentinel.provision.sizing import WITH_APPEND_ONLY_FILE, replication_settings
 from trio_sentinel.wire.conf.extras import load_extras
 
-yaml = pytest.importorskip("yaml", reason="left out: PyYAML is not installed (pip install '.[dev]')")
+yaml = pytest.importorskip("yaml", reason="PyYAML is not installed (pip install '.[dev]')")
 
 EVERYTHING: Final = (
     *("--set", "tls.enabled=true", "--set", "tls.existingSecret=certificates", "--set", "setup=durable"),
@@ -45,7 +45,7 @@ REUSED: Final = "durability.enabled=true,durability.confirmations=1"
 def helm(*words: str) -> tuple[int, str]:
     found = shutil.which("helm")
     if found is None:
-        pytest.skip("left out: helm is not installed")
+        pytest.skip("helm is not installed")
     return said(found, *words)
 
 
@@ -70,7 +70,7 @@ def pod(documents: list[dict[str, Any]], component: str) -> Any:
 
 def check(documents: list[dict[str, Any]]) -> None:
     schemas = pytest.importorskip(
-        "kubernetes_validate", reason="left out: kubernetes-validate is not installed (pip install '.[dev]')"
+        "kubernetes_validate", reason="kubernetes-validate is not installed (pip install '.[dev]')"
     )
     for document in documents:
         if not document["apiVersion"].startswith("monitoring.coreos.com"):

@@ -61,6 +61,7 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path, *, is_new: bo
     return status, " ".join(output.split())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "state", "after", "refusal"),
     [

@@ -32,12 +32,12 @@ CONFIGURATION: Final = "/etc/trio-sentinel/sentinel.conf"
 def program(name: str) -> str:
     found = shutil.which(name, path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin:/bin")
     if found is None:
-        pytest.skip(f"left out: {name} is not installed")
+        pytest.skip(f"{name} is not installed")
     return found
 
 
 def documents(name: str) -> list[Any]:
-    yaml = pytest.importorskip("yaml", reason="left out: PyYAML is not installed (pip install '.[dev]')")
+    yaml = pytest.importorskip("yaml", reason="PyYAML is not installed (pip install '.[dev]')")
     return list(yaml.safe_load_all((DEPLOY / name).read_text()))
 
 
@@ -82,7 +82,7 @@ def test_the_unit_leaves_little_open() -> None:
     """systemd rates 10 for a service that may do everything, 0 for one that may do nothing."""
     tool = program("systemd-analyze")
     if "--offline" not in said(tool, "--help")[1]:
-        pytest.skip("left out: this systemd-analyze rates no files")
+        pytest.skip("this systemd-analyze rates no files")
     unit = str(DEPLOY / "trio-sentinel.service")
     status, rating = said(tool, "security", "--offline=yes", "--threshold=20", unit)
     assert status == 0, rating
@@ -226,7 +226,7 @@ def by_kind() -> dict[str, Any]:
 @pytest.mark.parametrize("version", [OLDEST_KUBERNETES, None], ids=["oldest", "newest"])
 def test_the_manifests_follow_the_schemas_of_kubernetes(version: str | None) -> None:
     schemas = pytest.importorskip(
-        "kubernetes_validate", reason="left out: kubernetes-validate is not installed (pip install '.[dev]')"
+        "kubernetes_validate", reason="kubernetes-validate is not installed (pip install '.[dev]')"
     )
     for document in documents("kubernetes.yaml"):
         schemas.validate(document, version or schemas.latest_version(), strict=True)

@@ -155,6 +155,7 @@ def source_paraphrases(source: str) -> list[tuple[int, str]]:
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", SOURCES, ids=lambda part: part.name)
 def test_the_source_uses_the_usual_terms(part: Path) -> None:
     found = [

@@ -17,9 +17,9 @@ from tests.lab.harness.servers import redis7_missing
 def pytest_runtest_setup(item: pytest.Item) -> None:
     missing = redis7_missing()
     if missing is not None and item.get_closest_marker("needs_redis7") is not None:
-        pytest.skip(f"left out: this scenario with Redis 7.0, because {missing}")
+        pytest.skip(missing)
     if item.get_closest_marker("ours_only") is not None and Kind.OURS.runs_as is not Kind.OURS:
-        pytest.skip(f"left out: a {Kind.OURS.runs_as.value} sentinel stands in for ours and has this defect")
+        pytest.skip(f"a {Kind.OURS.runs_as.value} sentinel stands in for ours and has this defect")
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ LEAST = (
 
 def test_differences_are_found_and_stop_a_switchover(lab: Lab) -> None:
     if Kind.OURS.runs_as is not Kind.OURS:
-        pytest.skip("left out: stock compares nothing")
+        pytest.skip("stock compares nothing")
     master = lab.server()
     replica = lab.server(replica_of=master)
     for number in range(100):  # more than a link would read

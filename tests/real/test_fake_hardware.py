@@ -19,6 +19,7 @@ from typing import Any, TypeAlias
 
 import pytest
 
+from tests.lab.disks.disk import compiler_missing
 from tests.lab.harness.processes import LOOPBACK, Node
 from tests.lab.harness.rigs import HOUR_MS, FakeRig, Line, RealLine, RealRig, shape
 from tests.lab.harness.servers import FLAVOURS, Flavour
@@ -451,7 +452,7 @@ SCENARIOS: tuple[Callable[[Either], Story], ...] = (
 def library(tmp_path_factory: pytest.TempPathFactory) -> Path:
     compiler, path = shutil.which("cc"), tmp_path_factory.mktemp("fsync") / "gated.so"
     if compiler is None:
-        pytest.skip("cc is not installed")
+        pytest.skip(compiler_missing())
     words = (compiler, "-shared", "-fPIC", f"-DTEST_PID={os.getpid()}", "-x", "c", "-o", str(path), "-")
     subprocess.run(words, input=GATED_FSYNC, text=True, check=True)
     return path

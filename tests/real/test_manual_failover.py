@@ -38,7 +38,7 @@ def test_coordinated_failover_loses_no_write(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port, failover_timeout_ms=10_000))
     if Kind.OURS.runs_as is Kind.REDIS7:
-        pytest.skip("left out: COORDINATED, which Redis 7.0 standing in for ours does not know")
+        pytest.skip("COORDINATED, which Redis 7.0 standing in for ours does not know")
     lab.forget_events()
     with Writer(sentinels) as writer:
         lab.wait_until(lambda: writer.more_than(100), "100 writes were acknowledged")
@@ -61,7 +61,7 @@ def test_coordinated_failover_needs_a_majority(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port, down_after_ms=60_000))
     if Kind.OURS.runs_as is Kind.REDIS7:
-        pytest.skip("left out: COORDINATED, which Redis 7.0 standing in for ours does not know")
+        pytest.skip("COORDINATED, which Redis 7.0 standing in for ours does not know")
     assert sentinels[0].ask_error("SENTINEL", "FAILOVER", "mymaster", "GENTLY") == "Unknown failover option specified"
     for one in sentinels[1:]:
         one.kill()

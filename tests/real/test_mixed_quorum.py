@@ -95,7 +95,7 @@ def test_mixed_quorum_obeys_a_forced_failover(lab: Lab, kinds: list[Kind], flavo
 )
 def test_coordinated_failover_gets_the_votes_of_stock(lab: Lab, stock: Kind) -> None:
     if Kind.OURS.runs_as is Kind.REDIS7:
-        pytest.skip("left out: COORDINATED, which Redis 7.0 standing in for ours does not know")
+        pytest.skip("COORDINATED, which Redis 7.0 standing in for ours does not know")
     servers = lab.trio_of_servers()
     sentinels = lab.quorum([stock, stock, Kind.OURS], Monitor(servers[0].port, failover_timeout_ms=10_000))
     leader = sentinels[-1]

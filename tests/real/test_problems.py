@@ -23,7 +23,7 @@ WELL = "OK 1 usable Sentinels. Quorum and failover authorization can be reached"
 @pytest.fixture
 def sentinel(lab: Lab) -> Sentinel:
     if Kind.OURS.runs_as is not Kind.OURS:
-        pytest.skip("left out: stock tells of no such problem")
+        pytest.skip("stock tells of no such problem")
     lines = ["sentinel deny-scripts-reconfig no"]
     return lab.sentinel(Kind.OURS, Monitor(lab.server().port, quorum=1), lines=lines)
 

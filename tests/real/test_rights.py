@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.real, pytest.mark.any_server]
 @pytest.mark.parametrize("flavour", ALL_FLAVOURS)
 def test_a_missing_right_is_noticed_and_the_server_stays_as_it_was(lab: Lab, flavour: Flavour) -> None:
     if Kind.OURS.runs_as is not Kind.OURS:
-        pytest.skip("left out: stock notices it when the master is dead")
+        pytest.skip("stock notices it when the master is dead")
     master = lab.server(flavour)
     replica = lab.server(flavour, replica_of=master)
     replica.ask("ACL", "SETUSER", "default", "-slaveof")

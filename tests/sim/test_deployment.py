@@ -272,7 +272,7 @@ def test_what_happens_twice_changes_nothing_the_second_time(deployment: Deployme
     assert deployment.master_address("s1") == deployment.master_address("s2") != old
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_mark_without_names_is_refused(tmp_path: Path) -> None:
     """It would be left out in silence, and the test would mean something else."""
     (tmp_path / "test_it.py").write_text(

@@ -115,6 +115,7 @@ def test_a_fence_that_somebody_removes_is_set_again_but_not_during_a_pause() -> 
     assert master(made).min_replicas == 0
 
 
+@pytest.mark.long
 def test_a_master_that_cannot_save_is_reported_and_left_alone_until_it_is_a_replica() -> None:
     made = deployment()
     first, error = master(made), f"{fence.REWRITE_ERROR}: Read-only file system"
@@ -149,6 +150,7 @@ def test_a_master_whose_file_was_reset_gets_its_replicaof_line_again_immediately
     assert all(one.configured_master is not None for one in servers(made))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("down_after_s", "longest_s"), [(1, 5.6), (5, 7.5), (10, 11)])
 def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_after_s: float, longest_s: float) -> None:
     made = deployment(down_after_s=down_after_s)
@@ -262,6 +264,7 @@ def test_a_master_that_only_the_sentinels_cannot_reach_is_cut_off_from_its_repli
 # ---------------------------------------------------------------- the choice
 
 
+@pytest.mark.long
 def test_no_failover_while_the_replica_that_confirmed_is_away() -> None:
     made, first, confirming, _ = with_a_lagging_replica()
     made.freeze(confirming.address)
@@ -287,6 +290,7 @@ def test_rescue_accepts_the_loss() -> None:
     assert "not-writable" in [problem.code for problem in report(made).problems]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_rescue_keeps_a_restarted_master_that_has_the_most(replicas: int) -> None:
     made = deployment(replicas=replicas)
@@ -367,6 +371,7 @@ def test_the_furthest_replica_wins_and_hands_over_to_the_preferred_one() -> None
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("resync_ms", [0, 30_000])
 def test_an_eligible_replica_first_copies_from_the_one_with_priority_zero(resync_ms: int) -> None:
     made, first, confirming, lagging = with_a_lagging_replica()

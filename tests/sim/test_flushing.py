@@ -114,6 +114,7 @@ def test_a_file_whose_transactions_would_be_skipped_promises_nothing(flushes: bo
     assert report(made).promise == "memory"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("missing", "verdict"), [(0, "unknown"), (2, "none")])
 def test_two_of_three_flushed_files_are_enough_without_a_wait(missing: int, verdict: str) -> None:
     made = with_files(flushes=True)
@@ -177,6 +178,7 @@ def test_no_write_is_confirmed_between_two_servers_that_have_no_file_yet() -> No
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_one_server_without_a_file_delays_no_failover() -> None:
     made = with_files(flushes=True)
     resynchronise(made, rewriting := servers(made)[1])

@@ -25,6 +25,7 @@ def leaders_after_a_crash(seed: int, delay_ms: int, *, durable: int) -> int:
     return len(happened(made, e.LeaderElected))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("durable", [0, 1])
 @pytest.mark.parametrize("delay_ms", [0, 5, 10, 40, 300])
 def test_a_crash_elects_one_leader(delay_ms: int, durable: int) -> None:

@@ -59,6 +59,7 @@ def switchover(made: Deployment, sentinel: str, to: int, **options) -> str | Non
     return answers[0].error
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("answer", [DENIED, SILENT, UNREACHABLE, OTHER])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_master_with_an_unusable_relay_hands_over_once_and_loses_nothing(answer, seed) -> None:
@@ -72,6 +73,7 @@ def test_a_master_with_an_unusable_relay_hands_over_once_and_loses_nothing(answe
     assert [one.relay.state for one in (report(made), *report(made).replicas)] == ["ok", "unusable", "unusable"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 def test_the_sentinels_take_turns_even_if_a_probe_takes_longer_than_down_after(seed) -> None:
     made = with_relays(seed=seed, down_after_s=0.5)
@@ -81,6 +83,7 @@ def test_the_sentinels_take_turns_even_if_a_probe_takes_longer_than_down_after(s
     assert len(happened(made, e.FailoverStarted)) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("as_replica", "most"), [(OTHER, 0), (USABLE, 3)])
 def test_a_fault_that_follows_the_master_moves_it_ever_more_rarely(as_replica, most) -> None:
     made, counts = with_relays(*[as_replica] * 3), []

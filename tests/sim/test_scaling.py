@@ -116,6 +116,7 @@ def test_the_operators_own_settings_return_with_the_default_mode(own: tuple[int,
     assert master(made).configured_master is None, "it restarts as the master"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("before", "after"), [(0, 1), (1, 0)])
 def test_a_change_of_the_fence_keeps_what_was_added_to_the_title_since_it_was_read(before: int, after: int) -> None:
     made = Deployment(durable=before)

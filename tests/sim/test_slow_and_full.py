@@ -49,6 +49,7 @@ def assert_one_master(made: Deployment) -> None:
 # ---------------------------------------------------------------- time limits
 
 
+@pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("fsync_s", [1.5, 4])
 def test_a_server_that_saves_its_role_is_waited_for(durable: int, fsync_s: float) -> None:
@@ -62,6 +63,7 @@ def test_a_server_that_saves_its_role_is_waited_for(durable: int, fsync_s: float
     assert_one_master(made)
 
 
+@pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("fsync_s", [6, 15])
 def test_a_disk_that_outlasts_the_limit_costs_retries_but_not_the_failover(durable: int, fsync_s: int) -> None:
@@ -74,6 +76,7 @@ def test_a_disk_that_outlasts_the_limit_costs_retries_but_not_the_failover(durab
     assert_one_master(made)
 
 
+@pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("fsync_s", [2, 15])
 def test_status_names_a_server_that_saves_its_role(durable: int, fsync_s: int) -> None:
@@ -106,6 +109,7 @@ def test_a_promotion_that_succeeds_late_is_used_at_once() -> None:
     assert master(made).address == happened(made, e.PromotionSent)[0].address
 
 
+@pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("save_s", [3, 10])
 def test_sentinels_with_slow_disks_elect_a_leader(durable: int, save_s: int) -> None:

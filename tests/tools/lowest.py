@@ -22,7 +22,7 @@ def main() -> int:
     parser.add_argument("tests", nargs="*", help="folders or files instead of all quick tests")
     options = parser.parse_args()
     with with_versions(options.python, "lowest-direct", EXTRAS) as folder:
-        tests = [folder / "bin/python", "-m", "pytest", "-n", options.jobs, "-m", "not real and not slow"]
+        tests = [folder / "bin/python", "-m", "pytest", "-n", options.jobs, "-m", "not (real or slow or long)"]
         return subprocess.run([*tests, "--hypothesis-profile", "quick", *options.tests], check=False).returncode
 
 

@@ -83,7 +83,7 @@ def set_partition(minority: list[Machine], majority: list[Machine], *, healed: b
 
 
 @pytest.mark.long
-@pytest.mark.skipif(HAPROXY is None, reason="left out: HAProxy in a partition (apt-get install haproxy)")
+@pytest.mark.skipif(HAPROXY is None, reason="haproxy is not installed (apt-get install haproxy)")
 def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab: Lab) -> None:
     """Each side has one proxy for each file. One sentinel of the majority is stock, so it has no HTTP port."""
     a, b, c, *proxies = lab.add_machines("abcdefg")
@@ -141,7 +141,7 @@ def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab
 
 
 @pytest.mark.long
-@pytest.mark.skipif(HAPROXY is None, reason="left out: HAProxy in a partition (apt-get install haproxy)")
+@pytest.mark.skipif(HAPROXY is None, reason="haproxy is not installed (apt-get install haproxy)")
 def test_sessions_survive_the_restart_and_the_partition_of_the_first_sentinel(lab: Lab) -> None:
     """The master is on the second host. The proxies reach everybody, also the sentinel that is in a minority."""
     a, b, c, *proxies = lab.add_machines("abcde")

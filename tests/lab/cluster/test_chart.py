@@ -12,7 +12,7 @@ import pytest
 
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.long]
 
 PREPARED_S = 240.0
 """On a machine that needs longer to fetch Kubernetes or to start it, this test would hold up all others."""
@@ -21,13 +21,13 @@ PREPARED_S = 240.0
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     if not os.environ.get("WITH_CLUSTER"):
-        pytest.skip("left out: the Helm chart in a real Kubernetes, which takes minutes; set WITH_CLUSTER=1")
+        pytest.skip("Kubernetes is downloaded and started only with WITH_CLUSTER=1")
     with tempfile.TemporaryDirectory(prefix="trio-sentinel-cluster-", dir="/tmp") as place:
         try:
             with open_cluster(Path(place), shares=4, within_s=PREPARED_S) as opened:
                 yield opened
         except Unavailable as why:
-            pytest.skip(f"left out: the Helm chart in a real Kubernetes, because {why}")
+            pytest.skip(f"Kubernetes cannot run here: {why}")
 
 
 @pytest.mark.timeout(900)

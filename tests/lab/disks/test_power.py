@@ -23,7 +23,7 @@ os.rename("temporary", "renamed")
 
 def test_a_power_failure_cuts_each_file_at_its_last_fsync(tmp_path: Path) -> None:
     if missing := compiler_missing() or hosts_missing():
-        pytest.skip(f"left out: power failures, because {missing}")
+        pytest.skip(missing)
     (root := tmp_path / "disk").mkdir()
     (root / "old").write_text("installed")
     disk = Disk(root, build_shim(tmp_path), can_lose_power=True)

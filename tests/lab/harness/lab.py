@@ -138,7 +138,7 @@ class Lab:
         """A network with a machine for each name, from 10.0.0.1 on. Skips the test where that is impossible."""
         assert not self.machines, "a lab has one network"
         if missing := hosts_missing():
-            pytest.skip(f"left out: several hosts, because {missing}")
+            pytest.skip(missing)
         self.machines = self._network.enter_context(open_machines(self.directory, names))
         return self.machines
 

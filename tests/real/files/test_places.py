@@ -96,7 +96,7 @@ def refuse_without_rights(environment: dict[str, str]) -> None:
     for what, command in (("mounts", [*UNSHARE, "mount", "-t", "tmpfs", "none", "/mnt"]), ("another user", ours)):
         probe = subprocess.run(command, check=False, capture_output=True, text=True, env=environment, cwd="/")
         if probe.returncode:
-            pytest.skip(f"left out: {what} not permitted here ({probe.stderr.strip()[-200:]})")
+            pytest.skip(f"{what} not permitted here ({probe.stderr.strip()[-200:]})")
 
 
 def swap(sentinel: Sentinel, text: str) -> None:

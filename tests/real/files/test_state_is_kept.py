@@ -22,7 +22,7 @@ def in_mount_namespace(sentinel: Sentinel, mounts: str) -> None:
         [*unshare, "mount", "-t", "tmpfs", "none", "/mnt"], check=False, capture_output=True, text=True
     )
     if probe.returncode:
-        pytest.skip(f"left out: no mounts of our own are permitted here ({probe.stderr.strip()})")
+        pytest.skip(f"no mounts of our own are permitted here ({probe.stderr.strip()})")
     path = sentinel.conf_path
     script = f'set -e; {mounts}; shift 2; exec "$@"'
     sentinel.argv = [*unshare, "sh", "-c", script, "sh", str(path), str(path.parent), *sentinel.argv]

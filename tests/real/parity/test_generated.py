@@ -16,6 +16,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from tests.lab.harness.sentinels import Kind
+from tests.lab.harness.servers import redis7_missing
 from tests.real.parity.differences import FROM_REDIS7, FROM_VALKEY9, unexplained
 from tests.real.parity.servers import Rival
 from tests.real.parity.stories import tell
@@ -162,7 +163,7 @@ def _check(rivals: dict[Kind, Rival], stock: Kind, lines: Sequence[Words]) -> No
 def redis7(rivals: dict[Kind, Rival]) -> dict[Kind, Rival]:
     """The same, where Redis 7.0 is one of them."""
     if Kind.REDIS7 not in rivals:
-        pytest.skip("left out: what was generated with Redis 7.0, because it is not installed")
+        pytest.skip(redis7_missing())
     return rivals
 
 

@@ -71,7 +71,7 @@ def _knows(kind: Kind, line: str, directory: Path) -> bool:
 @pytest.mark.parametrize("kind", [Kind.VALKEY, Kind.REDIS7])
 def test_the_page_names_the_directives_that_redis_refuses(kind: Kind, tmp_path: Path) -> None:
     if kind is Kind.REDIS7 and redis7_missing() is not None:
-        pytest.skip("left out: the directives of Redis 7.0, because it is not installed")
+        pytest.skip(redis7_missing())
     unknown = {name for name in directives.KINDS if not _knows(kind, name, tmp_path)}
     newer = {name for name in named("directives", WITH_VALKEY) if "|" not in name}
     assert unknown == (newer if kind is Kind.REDIS7 else set())

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from tests.lab.harness.sentinels import Kind
+from tests.lab.harness.servers import redis7_missing
 from tests.real.parity.differences import FROM_REDIS7, FROM_VALKEY9, NOT_FOR_REDIS7, Rule, unexplained
 from tests.real.parity.servers import Rival
 from tests.real.parity.stories import Heard, tell
@@ -27,7 +28,7 @@ def _compare(rivals: Mapping[Kind, Rival], stock: Kind, name: str, rules: list[R
     """Fails at a difference that no rule explains; the rules that were needed."""
     used: set[str] = set()
     if stock not in rivals:
-        pytest.skip("left out: this story with Redis 7.0, because it is not installed")
+        pytest.skip(redis7_missing())
     if stock is Kind.REDIS7 and name in NOT_FOR_REDIS7:
         return used
     lines = {**STORIES, **GUARDED, **NAMED}[name]

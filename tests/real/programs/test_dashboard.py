@@ -26,9 +26,7 @@ from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport
 from trio_sentinel.terminal import printable
 from trio_sentinel.web.app import STATIC
 
-playwright = pytest.importorskip(
-    "playwright.sync_api", reason="left out: Playwright is not installed (pip install '.[dev]')"
-)
+playwright = pytest.importorskip("playwright.sync_api", reason="Playwright is not installed (pip install '.[dev]')")
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 ODD_TEXT = "<i>Zürich</i>\x1b\x9b\u2028\u202e\U000e0041"
 
@@ -75,7 +73,7 @@ def program() -> Iterator[Any]:
     """One Chromium for all tests, because it starts slowly."""
     chromium = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
     if chromium is None:
-        pytest.skip("left out: Chromium is not installed")
+        pytest.skip("Chromium is not installed")
     arguments = ["--no-sandbox"] if os.geteuid() == 0 else []
     with playwright.sync_playwright() as running:
         launched = running.chromium.launch(executable_path=chromium, args=arguments)

@@ -30,7 +30,7 @@ HAPROXY: Final = shutil.which("haproxy", path="/usr/sbin:/usr/local/sbin:/usr/bi
 def proxy(lab: Lab) -> Iterator[Child]:
     """HAProxy with the example, not yet started; the file is written by `example_for`."""
     if HAPROXY is None:
-        pytest.skip("left out: the HAProxy example, because haproxy is not installed (apt-get install haproxy)")
+        pytest.skip("haproxy is not installed (apt-get install haproxy)")
     path = lab.directory / "haproxy.cfg"
     words = [HAPROXY, "-db", "-f", str(path)]
     child = Child("haproxy", words, out_path=lab.directory / "haproxy.out", cwd=lab.directory)
@@ -119,7 +119,7 @@ def as_in_a_container(sentinel: Sentinel) -> Path:
         env=sentinel.environment,
     )
     if probe.returncode:
-        pytest.skip(f"left out: the rules of a container, which are not permitted here ({probe.stderr.strip()[-200:]})")
+        pytest.skip(f"the rules of a container, which are not permitted here ({probe.stderr.strip()[-200:]})")
     state = sentinel.directory / "state"
     state.mkdir()
     shutil.chown(state, 65532, 65532)

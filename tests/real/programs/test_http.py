@@ -42,7 +42,7 @@ def with_http(lab: Lab, monitor: Monitor, lines: tuple[str, ...] = ()) -> tuple[
 def proxy(lab: Lab) -> Iterator[Child]:
     """HAProxy, not yet started; the test writes its file."""
     if HAPROXY is None:
-        pytest.skip("left out: role checks by HAProxy, because haproxy is not installed (apt-get install haproxy)")
+        pytest.skip("haproxy is not installed (apt-get install haproxy)")
     words = [HAPROXY, "-db", "-f", str(lab.directory / "haproxy.cfg")]
     child = Child("haproxy", words, out_path=lab.directory / "haproxy.out", cwd=lab.directory)
     yield child

@@ -140,7 +140,7 @@ def environment() -> dict[str, str]:
 def site(lab: Lab) -> Deployment:
     """Four hosts. Nothing runs yet, and the last one is for a new machine."""
     if shutil.which("redis-cli") is None:
-        pytest.skip("left out: the recipes of the manual, because redis-cli is not installed (redis-tools)")
+        pytest.skip("redis-cli is not installed (apt-get install redis-tools)")
     return Deployment(lab.add_machines("1234"))
 
 

@@ -36,7 +36,7 @@ _FAILED = re.compile(r"^[\d:]+> (.*?): \S*FAILED", re.MULTILINE)
 _PASSED = re.compile(r"^[\d:]+> .*: \S*OK", re.MULTILINE)
 _TEST = re.compile(r"^test ", re.MULTILINE)
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(LIMIT_S + 60)]
+pytestmark = [pytest.mark.real, pytest.mark.long, pytest.mark.timeout(LIMIT_S + 60)]
 
 
 def _prepare(checkout: Path, place: Path) -> None:
@@ -53,7 +53,7 @@ def _prepare(checkout: Path, place: Path) -> None:
     sentinel.chmod(sentinel.stat().st_mode | stat.S_IXUSR)
 
 
-@pytest.mark.skipif(not CHECKOUTS, reason=f"left out: the suites of Redis and Valkey, because {VARIABLE} names none")
+@pytest.mark.skipif(not CHECKOUTS, reason=f"{VARIABLE} names no checkout of Redis or Valkey")
 @pytest.mark.parametrize("unit", UNITS, ids=[f"{unit.parents[3].name}-{unit.stem}" for unit in UNITS])
 def test_a_unit_of_the_upstream_suite_passes_alone(unit: Path, tmp_path: Path) -> None:
     place = tmp_path / "suite"

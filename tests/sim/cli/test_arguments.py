@@ -137,6 +137,7 @@ def _interrupt(*_: object) -> NoReturn:
     raise KeyboardInterrupt
 
 
+@pytest.mark.long
 def test_an_interrupted_search_tells_what_it_has(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -188,6 +189,7 @@ def test_other_errors_of_nurseries_are_not_hidden() -> None:
         carried_out(wrong, name="it")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("words", [[*SIMULATE, "--seed", "1"], [*PACKAGE, "--seed", "1"]], ids=["simulate", "package"])
 def test_a_reader_that_goes_away_is_no_error(words: list[str]) -> None:
     reads, writes = os.pipe()
@@ -197,6 +199,7 @@ def test_a_reader_that_goes_away_is_no_error(words: list[str]) -> None:
     assert (done.returncode, done.stderr) == (NOBODY_READS, "")
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="there is no full device")
 def test_a_full_disk_is_told() -> None:
     with open("/dev/full", "w") as full:

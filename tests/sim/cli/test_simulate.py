@@ -84,6 +84,7 @@ def test_a_wrong_name_is_told_with_the_short_name_of_where_it_leads() -> None:
     assert any(re.search(r"wrong name: a\d resolves to a\d", row) for row in rows)
 
 
+@pytest.mark.long
 def test_host_names_are_left_out_when_the_failure_stays(monkeypatch: pytest.MonkeyPatch) -> None:
     DEFECTS["the quorum alone makes a leader"].plant(monkeypatch)
     report = next(
@@ -94,6 +95,7 @@ def test_host_names_are_left_out_when_the_failure_stays(monkeypatch: pytest.Monk
     assert not shorter.options.named
 
 
+@pytest.mark.long
 def test_a_search_tells_how_much_it_did(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--seeds", "1..2", "--jobs", "1"]) == 0
     assert "every property held in 2 runs" in capsys.readouterr().out
@@ -130,6 +132,7 @@ def test_a_dead_end_is_told_with_its_reason() -> None:
     )
 
 
+@pytest.mark.long
 def test_a_finding_is_shown_made_shorter_and_can_be_replayed(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -143,6 +146,7 @@ def test_a_finding_is_shown_made_shorter_and_can_be_replayed(
     assert "property 9" in capsys.readouterr().out
 
 
+@pytest.mark.long
 def test_what_is_left_of_a_failure_breaks_the_same_property_with_less(monkeypatch: pytest.MonkeyPatch) -> None:
     DEFECTS["a report of the master being down is counted as a vote"].plant(monkeypatch)
     report = next(report for seed in range(30) if (report := run_options(draw(seed))).broken and report.faults)
@@ -285,6 +289,7 @@ def test_two_sentinels_of_which_one_is_gone_are_a_dead_end_as_the_warning_says()
     assert sample.recovered_ms is None
 
 
+@pytest.mark.long
 def test_the_advice_about_min_replicas_is_worth_following() -> None:
     """A zone of the master and its client alone: what is written there is lost, and much less with the setting."""
     patient = MasterSettings(quorum=2, down_after_ms=15_000, failover_timeout_ms=20_000)
@@ -305,6 +310,7 @@ def test_a_cut_off_sentinel_stops_nobody_who_knows_the_master() -> None:
     assert _sample(_plan(sentinels=1, settings=settings), "sentinel cut off").unavailable_ms < 1000
 
 
+@pytest.mark.long
 def test_what_min_replicas_to_write_does_to_zones_is_as_the_warnings_say() -> None:
     plan = _placed("mrs,rs,s")
     assert _sample(plan, "zone power").needs_operator
@@ -333,6 +339,7 @@ def _results(plan: Plan, incident: str, runs: int) -> IncidentResults:
     return results
 
 
+@pytest.mark.long
 def test_writes_that_are_lost_on_the_return_are_told_with_their_reason() -> None:
     """A restarted sentinel names the old master until it hears better, and the old master takes writes again."""
     results, heedful = _results(_plan(zones=3, min_replicas=0), "degraded", 4), _results(_plan(zones=3), "degraded", 4)
@@ -349,6 +356,7 @@ def test_other_lost_writes_are_told_with_the_worst_incident() -> None:
     assert first.endswith("acknowledged writes were lost. min-replicas-to-write limits this loss: try --min-replicas 1")
 
 
+@pytest.mark.long
 def test_a_failover_that_needs_an_operator_is_never_in_the_table(capsys: pytest.CaptureFixture[str]) -> None:
     """And not the time after which the run stops."""
     show_results(_results(_plan(replicas=0, min_replicas=0), "power", 2), Screen())
@@ -357,6 +365,7 @@ def test_a_failover_that_needs_an_operator_is_never_in_the_table(capsys: pytest.
     assert "in 2 of 2 runs no client could write until the fault was repaired" in out
 
 
+@pytest.mark.long
 def test_an_order_that_nothing_comes_of_is_told() -> None:
     (lesson,) = recommendations(_results(_plan(replicas=0, min_replicas=0), "planned", 2))
     assert lesson == "an operator requests a failover: in 2 of 2 runs there was no failover"
@@ -429,6 +438,7 @@ def test_counts_beside_places_are_refused(option: str, tmp_path: Path, capsys: p
     assert told.startswith(f"trio-sentinel simulate: error: argument {option}: not allowed with --zones ms,rs, which ")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "told"),
     [
@@ -526,6 +536,7 @@ def test_every_event_has_a_text_or_is_left_out_on_purpose() -> None:
     assert {event.__name__ for event in set(Event.__args__) - EVENT_TEXTS.keys()} == set(left_out.split())
 
 
+@pytest.mark.long
 def test_details_show_every_event_with_its_fields(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--seed", "1", "--details", "--plain"]) == 0
     out = capsys.readouterr().out

@@ -128,6 +128,7 @@ def test_a_day_outlasts_a_long_load() -> None:
     assert sum(end - begin for begin, end in stock.outages(stock.ended_at_ms)) > day.hardware.load_ms > 90_000
 
 
+@pytest.mark.long
 def test_a_verdict_does_not_depend_on_the_other_set_ups() -> None:
     assert judge_seed(("durable", "default", "serve"), 12)[2:] == judge_seed(("serve",), 12)
 
@@ -150,6 +151,7 @@ def test_nothing_happens_after_a_side_has_ended_early(seed: int) -> None:
 # ---------------------------------------------------------------- the command
 
 
+@pytest.mark.long
 def test_a_small_search_finds_nothing_and_has_the_figures_of_the_manual(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--paired-days", "default", "serve", "--seeds", "4..9", "--jobs", "1"]) == 0
     _, *set_ups = capsys.readouterr().out.split("== Set-up ")
@@ -159,6 +161,7 @@ def test_a_small_search_finds_nothing_and_has_the_figures_of_the_manual(capsys: 
         assert re.search(r"after an outage +[1-6] ", output)
 
 
+@pytest.mark.long
 def test_a_search_names_the_day_of_an_injected_bug_and_that_day_shows_both_sides(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

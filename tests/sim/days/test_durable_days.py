@@ -34,6 +34,7 @@ def events_until_writable(day: Day) -> list[Event]:
 TWO_DEAD = pytest.mark.xfail(reason="two of five hosts are dead, and with W = 1 they could be confirming writes")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [*range(1, 14), pytest.param(14, marks=TWO_DEAD), *range(15, 21)])
 def test_a_fixed_search_finds_nothing(seed: int) -> None:
     (verdict,) = judge_seed(["durable"], seed)
@@ -88,6 +89,7 @@ def test_without_flushing_a_day_breaks_no_property(seed: int) -> None:
     assert side.play(lambda side: side.is_settled or side.quiet_ms > 150_000).report.broken is None
 
 
+@pytest.mark.long
 def test_without_flushing_a_master_that_only_one_sentinel_reaches_is_not_given_up() -> None:
     firewall = Fault(kind=Kind.NO_CONNECTIONS, role=Role.MASTER, after_ms=100)
     day = a_day(firewall, evolve(BLACKOUT, role=Role.REPLICAS, after_ms=5000))
@@ -100,6 +102,7 @@ def test_without_flushing_a_master_that_only_one_sentinel_reaches_is_not_given_u
     assert incident.step.startswith("Check the firewall of 10.0.0.1:6379")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("appendfsync", ["always", "everysec"])
 def test_restarted_replicas_replace_a_firewalled_master_only_with_flushed_files(appendfsync: str) -> None:
     firewall = Fault(kind=Kind.NO_CONNECTIONS, role=Role.MASTER, after_ms=100)
@@ -116,6 +119,7 @@ def test_a_full_master_makes_room_for_its_replicas() -> None:
     assert not ours.lost_at_ms
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shares_disk", [False, True])
 def test_on_slow_disks_the_first_leader_reinstates_the_master(shares_disk: bool) -> None:
     events = events_until_writable(evolve(slow_restart(), shares_disk=shares_disk))
@@ -123,5 +127,6 @@ def test_on_slow_disks_the_first_leader_reinstates_the_master(shares_disk: bool)
     assert sum(type(one) is MasterReinstated for one in events) == 1
 
 
+@pytest.mark.long
 def test_a_slow_replica_is_attached_only_once() -> None:
     assert sum(type(one) is ServerAttached for one in events_until_writable(slow_restart(hosts=5))) == 4

@@ -76,7 +76,7 @@ def test_an_existing_file_is_kept(simulate) -> None:
     assert Path("day.toml").read_text() == "mine"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_manual_lists_all_faults_and_its_example_holds(simulate) -> None:
     page = PAGE.read_text()
     assert all(f"`{one.value}`" in page for one in (*Kind, *Role))
@@ -103,7 +103,7 @@ def test_saving_names_the_faults_that_it_leaves_out(simulate) -> None:
     assert parse(Path("day.toml").read_bytes()) == saved
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("source", ["--profile init", "--paired-days durable"])
 def test_a_seed_is_saved_with_its_appendfsync(simulate, source, monkeypatch) -> None:
     monkeypatch.setattr(schedules, "DEFAULT_VARIANTS", (0, 0))

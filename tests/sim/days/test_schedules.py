@@ -27,6 +27,7 @@ def load(name: str) -> SavedDay:
     return parse((FOLDER / f"{name}.toml").read_bytes())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", names("*.toml"))
 def test_a_schedule_holds(name: str) -> None:
     played = [play(load(name), variant) for variant in VARIANTS]
@@ -34,6 +35,7 @@ def test_a_schedule_holds(name: str) -> None:
     assert not any(one.outcome.faults_left for one in played)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "loses"), [("rewritten-files", False), ("only-copy-returns-late", True)])
 def test_without_flushing_only_a_missing_copy_is_lost(name: str, loses: bool) -> None:
     saved = load(name)

@@ -145,6 +145,7 @@ def test_masters_are_replaced_when_the_first_candidate_dies_with_them() -> None:
     assert switched_after_ms(cluster, dead) <= 5000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_mixed_quorum_replaces_many_masters_in_seconds(seed: int) -> None:
     """A stock candidate takes an epoch for each master, counts votes of the last one only and asks again."""

@@ -7,6 +7,7 @@ import pytest
 from trio_sentinel.sim.fast.cluster import simple_cluster
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("later_ms", [300, 4000])
 def test_an_empty_replica_that_returns_first_is_not_promoted(later_ms: int) -> None:
     """All sentinels have seen that there was no replica to promote. Looking again at once finds an empty one."""

@@ -58,6 +58,7 @@ def test_no_server_that_answers_is_called_down_however_little_time_there_is(mast
         assert all(one.had_turn for one in servers if one.is_configured_master)
 
 
+@pytest.mark.long
 def test_if_answers_were_not_read_first_servers_would_be_called_down(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shows that the test above can fail."""
     monkeypatch.setattr(SimSentinel, "_hear_first", lambda self: None)

@@ -52,6 +52,7 @@ def test_the_same_seed_gives_the_same_events_in_another_process(seed: int) -> No
     assert _in_another_process(seed, "1") == _in_another_process(seed, "2")
 
 
+@pytest.mark.long
 def test_different_seeds_are_different_runs() -> None:
     assert run_full(1).event_hash != run_full(9).event_hash
 

@@ -41,6 +41,7 @@ def running(seed: int = 1, **changes: int) -> Cluster:
     return cluster
 
 
+@pytest.mark.long
 @each_start
 @pytest.mark.parametrize("seed", range(2))
 def test_a_clean_stop_of_all_hosts_is_no_loss(seed: int, durable: int, with_sentinels: bool) -> None:
@@ -49,6 +50,7 @@ def test_a_clean_stop_of_all_hosts_is_no_loss(seed: int, durable: int, with_sent
     loss_reports.end(cluster)
 
 
+@pytest.mark.long
 @each_start
 @pytest.mark.parametrize("seed", range(2))
 def test_a_power_failure_of_all_hosts_puts_confirmed_writes_at_risk(
@@ -65,6 +67,7 @@ def test_the_property_finds_a_power_failure_that_is_called_clean(monkeypatch: py
         loss_reports.end(after_a_cold_start(0, power_fails=True, with_sentinels=True, durable=0))
 
 
+@pytest.mark.long
 def test_a_master_that_comes_late_from_a_clean_stop_shows_that_nothing_was_lost() -> None:
     cluster = running()
     master, *replicas = cluster.servers.values()
@@ -81,6 +84,7 @@ def test_a_master_that_comes_late_from_a_clean_stop_shows_that_nothing_was_lost(
     assert reports(cluster)[-1].verdict == "none"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sentinel_restarts", [False, True])
 def test_a_replica_that_is_promoted_and_detached_again_has_not_written_its_file(sentinel_restarts: bool) -> None:
     """On this day, it is stopped cleanly without the master's last writes, and is elected twice."""
@@ -94,6 +98,7 @@ def test_a_replica_that_is_promoted_and_detached_again_has_not_written_its_file(
     assert report.broken is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("durable", [1, 0])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_restart_of_the_master_is_no_unknown_loss(seed: int, durable: int) -> None:
@@ -143,6 +148,7 @@ def test_nor_if_a_tool_could_acknowledge_writes(monkeypatch: pytest.MonkeyPatch)
     assert after_a_crash(cluster) == {"unknown"}
 
 
+@pytest.mark.long
 def test_a_sentinel_that_starts_after_a_rescue_does_not_take_the_new_master_for_the_old_one() -> None:
     """The new master was stopped cleanly, long before the last writes."""
     cluster = running()
@@ -210,6 +216,7 @@ def after_a_missed_power_cut(seed: int, durable: int) -> Cluster:
     return cluster
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("durable", [1, 0])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_later_clean_stop_is_not_reported_for_the_id_that_a_power_failure_cut(seed: int, durable: int) -> None:
@@ -232,6 +239,7 @@ def test_the_property_finds_a_false_none_that_names_another_server() -> None:
         loss_reports.end(cluster)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("hears_hello_first", [False, True])
 def test_the_sentinel_of_a_missing_master_adds_no_second_report_of_a_power_failure(hears_hello_first: bool) -> None:
     cluster = running()
@@ -249,6 +257,7 @@ def test_the_sentinel_of_a_missing_master_adds_no_second_report_of_a_power_failu
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("leader_restarts", [False, True])
 def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -> None:
     cluster = running()
@@ -276,6 +285,7 @@ def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -
     assert loss.confirmed == "unknown" and loss.summary.startswith("writes lost: ")
 
 
+@pytest.mark.long
 def test_a_replaced_master_that_returns_with_a_file_from_before_a_rewrite_has_lost_nothing() -> None:
     cluster = running()
     master = next(iter(cluster.servers.values()))
@@ -293,6 +303,7 @@ def test_a_replaced_master_that_returns_with_a_file_from_before_a_rewrite_has_lo
     assert "lost" not in {one.verdict for one in reports(cluster)}
 
 
+@pytest.mark.long
 def test_a_promotion_that_the_next_leader_undoes_has_lost_nothing() -> None:
     """No replica was attached to the promoted server, so its fence has refused every write."""
     made = Deployment(durable=2, replicas=4, sentinels=5)

@@ -76,6 +76,7 @@ def test_loss_is_shown_and_does_not_change_the_exit_status(capsys: pytest.Captur
     assert re.search(r"^    lost at \d+\.\d+ s in favour of a\d: overwritten by a resync", out, re.MULTILINE)
 
 
+@pytest.mark.long
 def test_a_search_against_stock_shows_both_sides(capsys: pytest.CaptureFixture[str]) -> None:
     main(["--against-stock", "--profile", "servers", "--seeds", "1..2", "--jobs", "1"])
     out = capsys.readouterr().out

@@ -159,6 +159,7 @@ def test_a_replica_that_became_a_master_excuses_only_itself(monkeypatch) -> None
         recover_while_masters_are_foreign(cluster, monkeypatch)
 
 
+@pytest.mark.long
 def test_availability_is_judged_in_the_durable_set_up(monkeypatch) -> None:
     cluster = running(evolve(draw(1, "init"), write_ms=2000))
     cluster.checker.availability.begin()

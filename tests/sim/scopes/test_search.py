@@ -36,11 +36,13 @@ def test_a_vote_that_is_told_before_it_is_saved_is_found(monkeypatch: pytest.Mon
     assert any(one.startswith("property 4:") for one in findings.wrong), text("master", findings)
 
 
+@pytest.mark.long
 def test_a_dead_leader_that_leaves_servers_detached_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unsettled, "unsettled_at_ms", lambda s, master: NEVER_MS)
     assert search("durable-return", 1, count=16, kinds=(Fate.LAST,)).wrong
 
 
+@pytest.mark.long
 def test_a_late_sentinel_that_attaches_a_server_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "may_attach", lambda s, master, server, to: True)
     findings = search("durable-return", 1, count=40, kinds=(Fate.LATE,))

@@ -57,5 +57,6 @@ def test_the_flushed_file_of_a_replaced_master_is_no_proof_that_nothing_was_lost
     assert run_options(draw(9300398, "serve")).broken is None
 
 
+@pytest.mark.long
 def test_a_clean_stop_is_no_proof_once_the_server_has_copied_another_between_two_infos() -> None:
     assert run_options(draw(9400424, "init")).broken is None

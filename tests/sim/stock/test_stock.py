@@ -222,7 +222,7 @@ def test_q1_ours_does_not_lead_in_that_epoch_but_in_a_later_one() -> None:
     assert min(epochs) > 2
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_q1_happens_in_random_runs_with_stock_sentinels() -> None:
     """Three masters share five sentinels and the one epoch; nothing but servers and sentinels that pause is wrong."""
     options = Options(

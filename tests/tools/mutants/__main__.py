@@ -38,7 +38,7 @@ SIMULATIONS: Final = {"model": "fast", "wire": "full", "runtime": "full", "serve
 changed line are run, so the relay and `import`, which no simulation runs, depend on tests alone."""
 ARGUMENTS: Final = [
     "-m",
-    "not real and not slow",
+    "not real and not slow and not long",
     f"--ignore={Path(__file__).parent.relative_to(ROOT)}",
     "--timeout=0",
     "--capture=no",

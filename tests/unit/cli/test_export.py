@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.harness.servers import redis7_missing
 from tests.unit.cli.test_cli import run
 from trio_sentinel.cli.export import OURS
 
@@ -62,7 +63,7 @@ def test_the_commands_of_our_own_are_those_that_running_stock_programs_lack() ->
 def test_redis_sentinel_starts_with_it(conf: Path, tmp_path: Path) -> None:
     stock = shutil.which("redis-sentinel")
     if stock is None:
-        pytest.skip("left out: a file for redis-sentinel, which is not installed")
+        pytest.skip(redis7_missing())
     (exported := tmp_path / "exported.conf").write_text(run("export", str(conf))[1])
     for path, wanted in ((conf, "Error loading ACL"), (exported, "Sentinel ID is")):
         words = [stock, str(path), "--port", "0", "--unixsocket", str(tmp_path / "socket")]

@@ -141,6 +141,7 @@ def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_fa
     assert list(violations(size)) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("size", "refusals"), [(THREE, 14), (FIVE, 117)])
 def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
     refused = [(one, loses) for one, (loses, _) in elections(*size) if not rule.may_choose(one, size[1], waited=True)]
@@ -148,6 +149,7 @@ def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
     assert len(refused) == refusals
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "mistake"),
     [

@@ -73,7 +73,7 @@ def test_a_failover_is_counted_once_with_its_phases() -> None:
 async def test_promtool_finds_nothing_wrong_but_a_name_of_redis_exporter(tmp_path: Path) -> None:
     promtool = shutil.which("promtool")
     if promtool is None:
-        pytest.skip("left out: promtool, because it is not installed (apt-get install prometheus)")
+        pytest.skip("promtool is not installed")
     async with open_port(tmp_path) as port:
         text = (await port.ask("/metrics")).body
     done = await trio.run_process([promtool, "check", "metrics"], stdin=text, capture_stderr=True, check=False)
