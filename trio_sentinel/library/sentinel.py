@@ -183,7 +183,7 @@ class Sentinel:
     def events(self, first: type[A], second: type[B], third: type[C], /) -> EventStream[A | B | C]: ...
     @overload
     def events(self, *kinds: EventKind | Iterable[EventKind]) -> EventStream[Event]: ...
-    def events(self, *kinds: EventKind | Iterable[EventKind]) -> EventStream[Any]:
+    def events(self, *kinds: type[Any] | str | Iterable[EventKind]) -> EventStream[Any]:
         """Subscribe to all events, or to some. A kind is a class of `trio_sentinel.events`, its name, or a Pub/Sub
         channel or pattern such as ``"+switch-master"``. The stream always yields event objects::
 

@@ -362,7 +362,8 @@ class Deployment:
 
     def thaw(self, place: Place | None = None) -> None:
         """Resume a frozen process, by default all."""
-        for one in (*self.servers, *self.sentinels) if place is None else (place,):
+        places: list[Place] = [*self.servers, *self.sentinels] if place is None else [place]
+        for one in places:
             self._process(one).thaw()
 
     def partition(self, *groups: Iterable[Place]) -> None:

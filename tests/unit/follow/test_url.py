@@ -48,7 +48,7 @@ def test_sentinels_with_an_s_encrypts_everything() -> None:
         ("sentinel://:secret@10.0.0.1", "has no master name: expected sentinel://"),
         ("sentinel://:secret@/orders", "has no sentinel: expected sentinel://"),
         ("sentinel://:secret@10.0.0.1/orders/users", "invalid database number"),
-        ("sentinel://:secret@10.0.0.1:port/orders", "'10.0.0.1:port': write a sentinel as 'HOST:PORT'"),
+        ("sentinel://:secret@10.0.0.1:port/orders", "sentinel must be an address, .* not '10.0.0.1:port'"),
         (
             "sentinel://:secret@10.0.0.1/orders?time=3",
             "has an unknown option 'time'; the options are answer_timeout, ask_every",
