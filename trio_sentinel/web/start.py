@@ -55,7 +55,7 @@ def missing_packages() -> str | None:
         install = f"{sys.executable} -m pip install --upgrade anyio"
         return f"[http] in sentinel.toml needs a newer version of anyio than {found}. Install it with: {install}"
     install = f"{sys.executable} -m pip install {' '.join(missing)}"
-    return f"[http] in sentinel.toml needs packages that are not installed. Install them with: {install}"
+    return f"[http] in sentinel.toml needs the extra trio-sentinel[web]. Install its missing packages with: {install}"
 
 
 def _note_failed_login(port: SessionContext, name: bytes, client: str) -> None:
