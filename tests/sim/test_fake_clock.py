@@ -28,6 +28,21 @@ async def test_a_manual_jump_needs_no_checkpoint(mock_clock, simulated_deploymen
     assert simulated_deployment.master != old
 
 
+async def test_a_test_that_advances_by_hand_keeps_both_clocks_apart(simulated_deployment, autojump_clock):
+    for _ in range(3):
+        await trio.sleep(1)
+        simulated_deployment.advance(1)
+    simulated_deployment.advance(10)
+    assert (simulated_deployment.now_s, trio.current_time()) == (15 + 13, 3)
+
+
+async def test_sleeps_still_count_after_waiting_for_a_master(simulated_deployment, autojump_clock):
+    simulated_deployment.wait_master(other_than=simulated_deployment.kill())
+    await trio.sleep(5)
+    assert simulated_deployment.now_s - 15 == pytest.approx(trio.current_time())
+
+
+@pytest.mark.simulated_deployment(follow_clock=True)
 async def test_sleeps_and_advances_add_up_on_both_clocks(simulated_deployment, autojump_clock):
     await trio.sleep(2)
     simulated_deployment.advance(2)

@@ -95,8 +95,8 @@ class SentinelEvent:
 class Deployment:
     """A simulated master with its replicas and sentinels.
 
-    Under Trio's fake clock, both share one time: ``await trio.sleep(60)`` advances the deployment, and `advance` moves
-    the clock.
+    Under Trio's fake clock, ``await trio.sleep(60)`` advances the deployment. A test that calls `advance` or
+    `advance_until` takes over the time, and its sleeps no longer count, unless it sets `follow_clock`.
     """
 
     @checked
@@ -118,7 +118,7 @@ class Deployment:
         stock: Annotated[Sequence[str | None], AS_GIVEN] = (),
         name: str = "mymaster",
         seed: int = 0,
-        follow_clock: bool = True,
+        follow_clock: bool | None = None,
         down_after_s: Seconds | None = None,
         crash_after_s: Seconds | None = None,
         failover_timeout_s: Seconds | None = None,
@@ -135,7 +135,7 @@ class Deployment:
             relay: acknowledge a write only once it is confirmed, as the relay does. Needs `durable`.
             stock: for each sentinel, None for trio-sentinel, ``"redis 7"`` or ``"valkey 9"``.
             seed: determines all random delays and orderings.
-            follow_clock: with False, the deployment neither follows nor moves Trio's fake clock.
+            follow_clock: True shares one time with Trio's fake clock, also after `advance`. False ignores that clock.
             down_after_s, crash_after_s, failover_timeout_s: other names for the options without ``_s``.
         """
         require(1 <= sentinels <= MOST, f"sentinels must be between 1 and {MOST}, not {sentinels}")
@@ -201,12 +201,16 @@ class Deployment:
         """Advance virtual time. No other task runs meanwhile."""
         length_s: float = convert("seconds", seconds, float)
         require(0 <= length_s <= LONGEST_S, f"seconds must be finite and 0 or more, not {seconds}")
+        self._time.take_over()
         self._time.advance(round(length_s * 1000))
 
     @checked
     def advance_until(self, condition: Callable[[], object], timeout_s: Seconds = 60.0) -> float:
         """Advance until `condition` holds, and return the elapsed time. Raises ConditionTimeout after `timeout_s`."""
-        timeout_s = to_seconds("timeout_s", timeout_s)
+        self._time.take_over()
+        return self._wait_until(condition, to_seconds("timeout_s", timeout_s))
+
+    def _wait_until(self, condition: Callable[[], object], timeout_s: float) -> float:
         began_ms = self.cluster.world.now_ms
         while not synchronous("condition", condition()):
             if self.cluster.world.now_ms - began_ms >= timeout_s * 1000:
@@ -218,7 +222,7 @@ class Deployment:
         """Advance until a sentinel reports another master, and all that it can reach agree. Returns that master, even
         if the client is partitioned from it. Raises ConditionTimeout."""
         old = self._process(to_address("other_than", other_than)).address
-        self.advance_until(lambda: self._successors(old), to_seconds("timeout", timeout))
+        self._wait_until(lambda: self._successors(old), to_seconds("timeout", timeout))
         return self._successors(old)[0]
 
     def _successors(self, old: Address) -> list[Address]:
@@ -298,7 +302,7 @@ class Deployment:
         outcome: list[bool] = []
         Barrier.send(server, lambda: outcome.append(True), lambda: outcome.append(False))
         with suppress(ConditionTimeout):
-            self.advance_until(lambda: outcome, timeout_s)
+            self._wait_until(lambda: outcome, timeout_s)
         return any(outcome)
 
     @checked
@@ -394,7 +398,7 @@ class Deployment:
         if not process.runs:
             raise ServerUnreachable(f"no answer from {sentinel}")
         process.ask(lambda n: i.FailoverAsked(n, self.name, coordinated), answers.append)
-        self.advance_until(lambda: answers, 30)
+        self._wait_until(lambda: answers, 30)
         if answers[0].error is not None:
             raise CommandRefused(*answers[0].error.split(" ", 1))
 

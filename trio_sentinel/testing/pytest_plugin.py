@@ -49,7 +49,7 @@ def simulated_deployment(request: pytest.FixtureRequest, monkeypatch: pytest.Mon
     options. It follows Trio's fake clock, such as pytest-trio's ``autojump_clock``."""
     from trio_sentinel.sim.deployment import Deployment
 
-    if request.node.get_closest_marker("trio") is not None:
+    if {"autojump_clock", "mock_clock"} & set(request.fixturenames):
         # Trio runs tasks that wake at the same moment in random order. Its switch for Hypothesis sorts them by age and
         # then shuffles them. A seed would not do, because pytest-trio starts its fixtures in no fixed order.
         monkeypatch.setattr("trio._core._run._ALLOW_DETERMINISTIC_SCHEDULING", True)

@@ -16,13 +16,18 @@ if TYPE_CHECKING:
 
 
 class SharedTime:
-    """Without a fake clock, time passes only in `advance`."""
+    """Without a fake clock, time passes only in `advance`. If `follows` is None, it lasts until `take_over`."""
 
-    def __init__(self, world: World, *, follows: bool) -> None:
+    def __init__(self, world: World, *, follows: bool | None) -> None:
         self._world = world
-        self._follows = follows
-        self._clock = _fake_clock() if follows else None
+        self._follows, self._is_chosen = follows is not False, follows is not None
+        self._clock = _fake_clock() if self._follows else None
         self._seen_ms = self._clock_ms()
+
+    def take_over(self) -> None:
+        """The test advances the world itself. It may sleep for the same time, which must not count twice."""
+        if not self._is_chosen:
+            self._follows, self._clock = False, None
 
     def catch_up(self) -> None:
         """Simulate the time that has passed on the fake clock."""
