@@ -19,7 +19,8 @@ def test_it_is_reported_until_serve_withdraws_its_note() -> None:
     override(made, Pause(master=made.name))
     made.advance(1)
     found = report(made).diagnosis
-    assert (found.cause.code, [one.code for one in found.details]) == ("not-restored", ["paused"])
+    assert (found.cause.code, [one.code for one in found.details]) == ("paused", ["not-restored"])
+    assert "repeat the restore" in found.step and "trio-sentinel resume" not in found.step + found.command
     replica.template = "{title}"
     made.advance(12)
     assert not report(made).problems

@@ -17,6 +17,7 @@ from tests.sim.test_durable import (
     with_files,
 )
 from tests.sim.test_flushing import with_replicas_that_lack_files, with_rewritten_replicas
+from tests.sim.test_migrations import failed_over_during_cutover
 from tests.sim.test_relays import with_a_firewall, with_relays
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
@@ -101,6 +102,15 @@ def a_restore_was_skipped():
     title = f"{{title}} unrestored={NotRestored.UNPAUSED.note}"
     made._sentinel("s1").feed(i.SettingHeard(ServerLink(made.name, made.servers[0]), "proc-title-template", title))
     return made
+
+
+@situation(
+    Code.CUTOVER_UNVERIFIED,
+    "master: A cutover from 10.88.0.1:6379 was not finished. That server may be fenced, and the master may lack its "
+    "last writes",
+)
+def the_master_died_during_a_cutover():
+    return failed_over_during_cutover()
 
 
 def with_info(text: bytes, users: bytes = b"user default on nopass ~* +@all"):

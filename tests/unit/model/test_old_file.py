@@ -353,6 +353,17 @@ def test_the_only_advice_during_an_import_is_how_to_end_it(linked: bool, option:
     assert master.diagnosis is not None and not any(one.hint for one in master.diagnosis.details)
 
 
+@pytest.mark.parametrize(("silent_s", "option"), [(11, "--finish"), (13, "--check")])
+def test_no_cutover_is_advised_once_the_source_has_missed_a_ping(silent_s: int, option: str) -> None:
+    """If its host has died, the link counts as up until ``repl-timeout``."""
+    kit = in_use(0)
+    kit.servers[MASTER].text = b"# Replication\r\nmaster_last_io_seconds_ago:%d\r\n" % silent_s
+    redirect(kit)
+    (master,) = status(kit.engine.state, kit.engine.observations, kit.now_ms).masters
+    assert is_importing(master)
+    assert master.next_command.endswith(option)
+
+
 @pytest.mark.parametrize("rescue", [False, True])
 def test_no_command_changes_the_master_during_an_import(rescue: bool) -> None:
     kit = in_use(0)

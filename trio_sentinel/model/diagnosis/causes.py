@@ -98,9 +98,14 @@ def first_cause(of_master: Sequence[Reason], replicas: Sequence[Reason], sentine
     that says what to do."""
     replicas = sorted(replicas, key=lambda one: (one.code in ON_PURPOSE, not one.hint))
     sentinels = sorted(sentinels, key=lambda one: not one.hint)
-    if any(one.code == Code.NOT_RESTORED.code for one in of_master):
+    if backup := next((one for one in of_master if one.code == Code.NOT_RESTORED.code), None):
         # The step for a pause is to resume, but the restore that it was made for has to be repeated first.
-        of_master = [one for one in of_master if one.code != Code.PAUSED.code]
+        of_master = [
+            noted(one, Note.RESTORE_FIRST, backup=backup.text, remedy=backup.hint)
+            if one.code == Code.PAUSED.code
+            else one
+            for one in of_master
+        ]
     roots = (one for wanted in (LIMITS, ROOTS) for one in of_master if one.code in wanted)
     unwanted = (one for one in (*replicas, *sentinels) if one.code not in ON_PURPOSE)
     found = next(iter([*roots, *sorted(of_master, key=lambda one: not one.hint), *unwanted]), None)

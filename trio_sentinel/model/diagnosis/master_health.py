@@ -47,6 +47,7 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     for address in (master.address, *master.replicas):
         if (why := restores.skipped(s.server(master, address))) is not None:
             yield because(Code.NOT_RESTORED, address=shown(s.state, address), why=why.value)
+    yield from imports.unverified_cutover(s, master)
     yield from durability.problems(s, master)
     yield from replication.problems(s, master)
     yield from _stuck_leaders(s, master)

@@ -108,6 +108,7 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
         observed = s.server(master)
         row = Step.FINISH_IMPORT if observed.master_link_up or observed.syncing else Step.RESUME_IMPORT
         row = Step.FINISH_CUTOVER if imports.is_cutting_over(observed) else row
+        row = Step.CHECK_IMPORT if imports.source_silent_ms(observed) else row
         found = step(row, master=master.name, leader=observed.replicates_from)
         yield diagnosis(replication.of_import(s, master), found)
     if master.failover is None and (cause := problems.get(Code.MASTER_IS_REPLICA.code)):

@@ -43,7 +43,9 @@ def of_import(s: Situation, master: Master) -> Reason:
     observed = s.server(master)
     is_arriving = observed.syncing or observed.loading
     row = Code.MIGRATING if observed.master_link_up else Code.FIRST_COPY if is_arriving else Code.SOURCE_SILENT
-    return because(Code.CUTOVER if imports.is_cutting_over(observed) else row, leader=observed.replicates_from)
+    row = Code.SOURCE_OVERDUE if (silent_ms := imports.source_silent_ms(observed)) else row
+    row = Code.CUTOVER if imports.is_cutting_over(observed) else row
+    return because(row, leader=observed.replicates_from, since=length(silent_ms))
 
 
 def replicates(s: Situation, master: Master, replica: Replica) -> bool:

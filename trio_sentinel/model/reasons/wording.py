@@ -188,6 +188,9 @@ class Code(enum.Enum):
     SOURCE_SILENT = ("master-is-replica/no-link",
         "The master is set to replicate from {leader}, which is not monitored, and has no link to it. It accepts no "
         "writes", "")
+    SOURCE_OVERDUE = ("master-is-replica/silent-source",
+        "The master replicates from {leader}, which is not monitored and has sent nothing for {since}. The master "
+        "accepts no writes", "")
     CUTOVER = ("master-is-replica/cutover",
         "A cutover from {leader} is not finished. The master accepts no writes, and {leader} may be fenced and refuse "
         "them too", "")
@@ -223,6 +226,9 @@ class Code(enum.Enum):
     NOT_RESTORED = ("not-restored",
         "The backup on {address} was not restored, because {why}",
         "See the log of serve there, and repeat the restore. Deleting restore.rdb.ignored ends this warning")
+    CUTOVER_UNVERIFIED = ("cutover-unverified",
+        "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
+        "For the state of the import and the next step: trio-sentinel import {master} {source} --check")
 
     # ---- When a failover may begin
     PAUSED = ("paused",
@@ -937,6 +943,7 @@ class Note(enum.Enum):
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
     OR_RESCUE = ("{text}", "{hint}. To fail over now and accept data loss: trio-sentinel rescue {master}")
+    RESTORE_FIRST = ("{text}", "Do not resume yet. {backup}. {remedy}")
     END_IMPORT = ("{text}",
         "The master cannot change during an import. To see how to end that: trio-sentinel status {master}")
     END_DRAIN = ("{text}", "To make a drained replica eligible again: trio-sentinel return {machine}")
@@ -1079,6 +1086,9 @@ class Step(enum.Enum):
     FINISH_CUTOVER = (
         "If the import command was interrupted, go back with --abort, or complete the cutover",
         "trio-sentinel import {master} {leader} --finish")
+    CHECK_IMPORT = (
+        "Check whether {leader} is up, and whether the master can reach it. For the state of the import",
+        "trio-sentinel import {master} {leader} --check")
     RESUME_IMPORT = (
         "If the link does not come up, read the master's log. To abort the migration",
         "trio-sentinel import {master} {leader} --abort")

@@ -83,6 +83,8 @@ class Holding(Struct, eq=False, kw_only=True):
     """Whether a replica was in sync then; None if none has reported."""
     file_of: str | None = None
     """If it has nothing under this ID but its append-only file: the ID under which that file was written."""
+    imported_from: str = ""
+    """The outside server that wrote this ID, if it came with an import."""
     is_intact: bool = False
     """Durable mode: whether it had every write that it may have confirmed."""
 

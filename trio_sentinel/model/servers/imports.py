@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -9,21 +10,24 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.records.title import TITLE_SETTING, Stage, Title
+from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage, Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
-from trio_sentinel.model.values import LINK_STATE, Address, Role
+from trio_sentinel.model.values import LINK_STATE, Address, Millis, Role
 
 FIRST_LINK_MS: Final = 300_000
 """An import may wait this long for its first snapshot to begin. The source may have to finish another first."""
+SOURCE_PING_MS: Final = 12_000
+"""By default, an idle source pings its replicas every 10 s. Its timer and the rounding in INFO can each add 1 s."""
+_LAST_IO: Final = re.compile(rb"\nmaster_last_io_seconds_ago:([0-9]{1,19})")
 
 
 def copies_outside_server(s: Situation, master: Master) -> bool:
     """Whether the configured master replicates from a server that no file names, and had no data of its own, as in a
     migration. A failover would then rescue nothing, and would end the copy unnoticed."""
-    observed = s.server(master)
     if master.role is not Role.REPLICA:
         return False
+    observed = s.server(master)
     has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
     return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
 
@@ -39,6 +43,28 @@ def is_cutting_over(observed: ServerObservation) -> bool:
     """Whether ``import`` has begun to fence the server that this one copies."""
     note = Title.of(observed.durability.settings).migration
     return note is not None and note.stage is Stage.CUTOVER
+
+
+def source_silent_ms(observed: ServerObservation) -> Millis:
+    """For how long the source has sent nothing, if it has missed a ping; otherwise 0. A link to a dead host counts as
+    up until ``repl-timeout``. Only reports need this, so it is parsed on demand."""
+    silent_ms = 1000 * int(found[1]) if (found := _LAST_IO.search(observed.info_text)) else 0
+    return silent_ms if silent_ms > SOURCE_PING_MS else 0
+
+
+def unfinished(s: Situation, master: Master) -> Migration | None:
+    """The newest record in the titles that were read, unless its import has ended."""
+    servers = s.observations.masters[master.name].servers.values()
+    note = max(filter(None, (Title.of(one.durability.settings).migration for one in servers)), default=None)
+    return note if note is not None and note.stage in (Stage.COPYING, Stage.CUTOVER) else None
+
+
+def unverified_cutover(s: Situation, master: Master) -> Iterator[Reason]:
+    """That the copy has ended during a cutover. The master's title must be known, because a replica may have missed the
+    last record."""
+    if master.role is Role.MASTER and TITLE_SETTING in s.server(master).durability.settings:
+        if (note := unfinished(s, master)) is not None and note.stage is Stage.CUTOVER:
+            yield because(Code.CUTOVER_UNVERIFIED, source=note.source, master=master.name)
 
 
 def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:

@@ -30,6 +30,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         return
     if master.ledger.is_empty and reading.replid != master.ledger.newest and imports.copies_outside_server(s, master):
         holdings.pop(master.ledger.newest or "", None)  # an import has replaced data without keys, which is no loss
+        _note_import(s, master)
     _note_failure(s, master, observed)
     _note_rescue(s, master)
     held = holdings.get(reading.replid)
@@ -69,6 +70,14 @@ def _file_of(s: Situation, master: Master, observed: ServerObservation, reading:
         return None
     fork = s.lineage(master).forks.get(reading.replid or "") if reading.replid2 is None else None
     return parent.file_of if parent is not None else start.entry.replid if fork is None else fork.parent
+
+
+def _note_import(s: Situation, master: Master) -> None:
+    """While an importing master has a link, its replication ID is that of the source."""
+    at_master = s.server(master)
+    for one in s.observations.masters[master.name].servers.values() if at_master.master_link_up else ():
+        if (held := one.holdings.get(at_master.replid or "")) is not None:
+            held.imported_from = str(at_master.replicates_from)
 
 
 def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> None:

@@ -13,7 +13,7 @@ from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
 from trio_sentinel.model.records.title import TITLE_SETTING
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, imports
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.durable import fence, originals
@@ -144,6 +144,12 @@ def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservatio
     )
 
 
+def _note_import(s: Situation, master: Master) -> None:
+    is_unfinished = imports.unfinished(s, master) is not None
+    for one in s.observations.masters[master.name].servers.values():
+        one.is_in_import = is_unfinished
+
+
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     """One setting, or an error. The rules run after the last one."""
     observed = s.observations.servers.get(heard.link)
@@ -157,7 +163,10 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     if heard.error:
         known.settings_error = heard.error
         return None
+    is_new_title = heard.name == TITLE_SETTING and heard.value != known.settings.get(TITLE_SETTING)
     known.settings[heard.name] = heard.value
+    if is_new_title:
+        _note_import(s, s.state.masters[observed.master])
     if heard.name == LINK_STATE:
         return observed.masters
     if heard.name != NAMES[-1]:

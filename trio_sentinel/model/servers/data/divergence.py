@@ -30,6 +30,7 @@ RESTARTED: Final = "the server restarted, so its last offset is not known"
 RESTARTED_EMPTY: Final = "the master restarted without any data"
 UNPLACED: Final = "its data cannot be compared with the master's"
 UNSEEN: Final = "this sentinel did not see its last offset"
+IMPORTED: Final = "they were imported from {source}, which may still have them"
 
 ON_ITS_DISK: Final = "on that server, if it has kept them"
 IN_ITS_FILES: Final = "overwritten, unless serve has salvaged them on {host}. Run trio-sentinel salvage there"
@@ -206,6 +207,9 @@ def loss_of(
         return _described(s, master, tail, "lost", RESTARTED_EMPTY, pending=pending)
     loss = _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
     is_suspected = loss.verdict == "lost" or pending or tail.has_longer_file or not _looks_clean(observed, tail, kept)
+    if loss.verdict == "lost" and all(one.imported_from and not one.wrote for one in old.values()):
+        why = IMPORTED.format(source=next(reversed(old.values())).imported_from)  # only a copy is known to be gone
+        loss = replace(_described(s, master, tail, "unknown", why, pending=pending), where="")
     return replace(loss, suspected=is_suspected)
 
 
