@@ -78,6 +78,8 @@ def address_text(name: str, value: Any) -> str:
 
 def to_address(name: str, value: object, default_port: int | None = None) -> Address:
     """Any form of `address_text` as an `Address`. Raises TypeError or ValueError."""
+    if isinstance(value, Address) and type(value.host) is str and type(value.port) is int:
+        return value
     text = address_text(name, value)
     address = Address.read(f"[{text}]" if is_ip(text) else text, default_port)
     if address is None or re.search(r"[\s,/@]", address.host):
@@ -107,4 +109,6 @@ def synchronous(name: str, result: T) -> T:
 
 
 def _text(value: object) -> str:
+    if isinstance(value, str):
+        return str.__str__(value)  # str() would give the name of an enum's member
     return value.decode(errors="replace") if isinstance(value, bytes) else str(value)

@@ -232,12 +232,12 @@ class Running:
             raise CommandRefused(code, text)
         return answer
 
-    async def is_found(self, host: str) -> bool:
-        """Whether `host` resolves."""
+    async def resolve(self, host: str) -> str | None:
+        """The IP address of `host`, if it resolves."""
         self.must_run()
         answers, answered = trio.open_memory_channel[str | None](1)
         self.bridge.resolve(host, answers.send_nowait)
-        return await self.until_over(answered.receive) is not None
+        return await self.until_over(answered.receive)
 
     def must_run(self) -> None:
         """Raises ClosedResourceError when it has stopped."""
@@ -258,7 +258,7 @@ class Running:
     def hear(self) -> None:
         """Called after every decision."""
         self._version.value = self.bridge.version
-        for name, address in self.addresses.items():
+        for name, address in tuple(self.addresses.items()):  # a subscriber's predicate may add one
             if name in self.bridge.state.masters:
                 address.value = self.address(name)
 

@@ -76,6 +76,8 @@ def addresses(given: AddressLike | Iterable[AddressLike]) -> tuple[Address, ...]
 
 
 def _listed(given: object) -> Iterable[object]:
-    if isinstance(given, Iterable) and not (isinstance(given, str | bytes | Mapping) or is_pair(given)):
+    if isinstance(given, Mapping):  # without a default port, which would silently replace that of {host: port}
+        return [to_address("each key of sentinels", key) for key in given]
+    if isinstance(given, Iterable) and not (isinstance(given, str | bytes) or is_pair(given)):
         return given
     return [given]

@@ -103,9 +103,10 @@ class Followed:
             self._target.find()  # a forked process begins to follow
         return self._known.told.address
 
-    def doubt(self, address: AddressLike) -> None:
+    def doubt(self, address: AddressLike | None) -> None:
         """Report a failed connection. The address is used again once the server confirms that it is a master."""
-        self._target.failed(to_address("address", address))
+        if address is not None:  # as `current` is during a failover
+            self._target.failed(to_address("address", address))
 
 
 class ReplicaTarget(MasterTarget):

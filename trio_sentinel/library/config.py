@@ -161,7 +161,8 @@ class SentinelConfig:
     tcp_keepalive: Seconds = 300
     """In whole seconds; 0 disables it."""
     tcp_backlog: int = 511
-    client_output_buffer_limit: Mapping[Literal["normal", "pubsub"], BufferLimit] = field(factory=dict)
+    client_output_buffer_limit: Mapping[str, BufferLimit] = field(factory=dict)
+    """By class of client: ``"normal"`` or ``"pubsub"``."""
     client_query_buffer_limit: int = 1024 * MEGABYTE
     """Total bytes of incomplete requests from all clients."""
     proto_max_bulk_len: int = 512 * MEGABYTE

@@ -72,7 +72,8 @@ async def open_sentinel(
             "docs/library.md has an example"
         )
     configuration = convert("configuration", configuration, SentinelConfig | StrPath)
-    options, state_dir = convert("options", options, Sequence[str]), convert("state_dir", state_dir, StrPath | None)
+    options = convert("options", options or (), Sequence[str])
+    state_dir = convert("state_dir", state_dir, StrPath | None)
     write: Log = LoggerLog(to_logger(LOGGER if logger is None else logger))
     if log is not None or listeners is not None:
         from trio_sentinel import deprecated

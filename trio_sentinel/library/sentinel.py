@@ -212,20 +212,28 @@ class Sentinel:
     @checked
     async def wait_master(self, name: str, *, other_than: AddressLike | None = None) -> Address:
         """Wait until the master's address differs from `other_than`, and return it."""
-        old = None if other_than is None else to_address("other_than", other_than)
+        old = [] if other_than is None else await self._aliases(to_address("other_than", other_than))
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()
             address = self._running.address(name)
-            if old is None or not self._is_master(name, address, old):
+            if not any(self._is_master(name, address, one) for one in old):
                 return address
             await self._running.wait_change()
+
+    async def _aliases(self, given: Address) -> list[Address]:
+        """The sentinel has resolved only the host names that it uses itself."""
+        is_unknown = self.settings.resolve_hostnames and given.host and not self._running.bridge.state.ip(given.host)
+        ip = await self._running.resolve(given.host) if is_unknown else None
+        return [given] if ip is None else [given, Address(ip, given.port)]
 
     def _is_master(self, name: str, master: Address, given: Address) -> bool:
         """An application may know the master by its host name, by its IP address, or by its relay."""
         state = self._running.bridge.state
+        if given.port not in (master.port, state.extras.relay.port_of(name, master)):
+            return False
         if state.same_host(master.host, given.host):
-            return given.port in (master.port, state.extras.relay.port_of(name, master))
+            return True
         if not state.ip(given.host) and not state.settings.resolve_hostnames:
             raise ValueError(f"other_than must have an IP address, not {given.host!r}, since resolve_hostnames is off")
         return False
@@ -397,7 +405,9 @@ class Sentinel:
         requests.check_text("host", to_host("host", host))
         requests.refuse_control((name, host), 2, "MONITOR")
         requests.checked_quorum(quorum)
-        requests.checked_host(is_ip(host) or (self.settings.resolve_hostnames and await self._running.is_found(host)))
+        requests.checked_host(
+            is_ip(host) or (self.settings.resolve_hostnames and bool(await self._running.resolve(host)))
+        )
         requests.checked_port(port)
         await self._running.ask(lambda number: MonitorAsked(number, name, Address(host, port), quorum))
 

@@ -74,12 +74,14 @@ class _Guard:
             address = to_address("the value to wait for", given)
             given = lambda now, *_: now == address  # noqa: E731
         self._predicate = convert("the predicate", given, Callable)
-        self._error: Exception | None = None
+        self._error: BaseException | None = None
 
     def __call__(self, *addresses: Address) -> bool:
         try:
             return self._error is not None or bool(synchronous("the predicate", self._predicate(*addresses)))
-        except Exception as error:
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:  # also from sys.exit and pytest.fail
             self._error = error
             return True  # wakes that task
 

@@ -3,6 +3,7 @@ line back to its field."""
 
 from __future__ import annotations
 
+import copy
 import math
 import os
 from collections.abc import Callable, Iterator, Mapping
@@ -10,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final, TypeAlias, get_type_hints
 
-from attrs import evolve, fields
+from attrs import fields
 from msgspec import Struct
 from msgspec.structs import asdict
 
@@ -158,12 +159,11 @@ def _converted(place: str, value: object, hint: Any) -> Any:
 
 def with_declared_types(config: SentinelConfig) -> SentinelConfig:
     """Convert the lists, dicts and tables. A directive is checked when its line is written. Raises ConfigError."""
-    changes = {
-        name: _converted(f"SentinelConfig.{name}", getattr(config, name), hint)
-        for name, hint in get_type_hints(SentinelConfig).items()
-        if name.replace("_", "-") not in directives.KINDS and name not in OF_SENTINEL
-    }
-    return evolve(config, **changes)
+    config = copy.copy(config)  # a subclass may have another constructor
+    for name, hint in get_type_hints(SentinelConfig).items():
+        if name.replace("_", "-") not in directives.KINDS and name not in OF_SENTINEL:
+            object.__setattr__(config, name, _converted(f"SentinelConfig.{name}", getattr(config, name), hint))
+    return config
 
 
 def _changed(settings: SentinelConfig | Tls | Monitor) -> Iterator[tuple[str, Any]]:

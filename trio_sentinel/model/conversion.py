@@ -17,6 +17,8 @@ _NAMES: Final[dict[object, str]] = {
     **dict.fromkeys((tuple, Sequence, Iterable), "a list"),
     **dict.fromkeys((dict, Mapping), "a dict"),
 }
+_TRUE: Final = ("1", "on", "true", "yes")
+"""Their opposites are refused: Python takes ``"no"`` as true."""
 _UNFIT: Final = object()
 
 
@@ -43,9 +45,8 @@ def _as_type(name: str, value: Any, hint: Any) -> Any:
         return value
     if kind in (tuple, Sequence, Iterable):
         return _as_items(name, value, kind, inner)
-    if kind in (dict, Mapping) and isinstance(value, Mapping):
-        keys = [convert(f"each key of {name}", key, inner[0]) for key in value]
-        return {key: convert(f"{name}[{key!r}]", one, inner[1]) for key, one in zip(keys, value.values(), strict=True)}
+    if kind in (dict, Mapping):
+        return _as_dict(name, value, inner)
     if kind is Callable and inspect.iscoroutinefunction(value):
         raise TypeError(f"{name} must be an ordinary function, not an async one")
     if isinstance(value, Mapping) and (hasattr(kind, "__struct_fields__") or hasattr(kind, "__attrs_attrs__")):
@@ -56,9 +57,20 @@ def _as_type(name: str, value: Any, hint: Any) -> Any:
     return _as_scalar(value, kind)
 
 
+def _as_dict(name: str, value: Any, inner: tuple[Any, ...]) -> Any:
+    if not isinstance(value, Iterable):
+        return _UNFIT
+    pairs = list(value.items() if hasattr(value, "items") else value)
+    if not all(isinstance(pair, tuple | list) and len(pair) == 2 for pair in pairs):
+        return _UNFIT
+    return {
+        convert(f"each key of {name}", key, inner[0]): convert(f"{name}[{key!r}]", one, inner[1]) for key, one in pairs
+    }
+
+
 def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
     """A single item stands for a list of one. A string in particular is never a list of its characters."""
-    is_single = isinstance(value, str | bytes | Mapping) or not isinstance(value, Iterable)
+    is_single = (isinstance(value, str | bytes | Mapping) and len(value) > 0) or not isinstance(value, Iterable)
     if value is None or (is_single and inner[0] is int):  # a number could also mean how many
         return _UNFIT
     if kind is Iterable and not is_single:  # it may be endless
@@ -72,7 +84,9 @@ def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
 
 def _as_scalar(value: Any, kind: Any) -> Any:
     if isinstance(value, bool) and kind in (int, float):
-        return _UNFIT
+        return _UNFIT if value else 0  # False turns something off, but True does not say how much
+    if kind is bool and (not value or str(value).lower() in _TRUE):
+        return bool(value)
     if isinstance(value, kind) or (kind is float and isinstance(value, int)):
         return value
     if kind is float and hasattr(value, "total_seconds"):  # every float of the API is a number of seconds
@@ -80,6 +94,14 @@ def _as_scalar(value: Any, kind: Any) -> Any:
     if kind is str and hasattr(value, "__fspath__"):
         return value.__fspath__()
     if hasattr(value, "__float__"):
-        if kind is float or (kind is int and float(value).is_integer()) or (kind is bool and value in (0, 1)):
+        if kind is float or (kind is int and float(value).is_integer()) or (kind is bool and value == 1):
             return kind(value)
-    return _UNFIT
+    return value if _acts_as(value, kind) else _UNFIT
+
+
+def _acts_as(value: object, kind: type) -> bool:
+    """Whether it has the whole interface of a class. For example, gevent and truststore replace `ssl.SSLContext`."""
+    names = [name for name in dir(kind) if not name.startswith("_")]
+    if not names or kind.__module__ == "builtins" or isinstance(value, type):
+        return False
+    return set(names) <= set(dir(value))

@@ -37,14 +37,15 @@ def hiding(*hidden: str) -> Callable[[object], str]:
 def convert_fields(table: Struct) -> None:
     """For `__post_init__` of a table that applications construct: msgspec checks types only when it decodes.
 
-    Defaults are skipped, so that a daemon without such settings never loads the converters."""
-    defaults = dict(zip(reversed(table.__struct_fields__), reversed(table.__struct_defaults__), strict=False))
-    for name in table.__struct_fields__:
+    Defaults are skipped, so that a daemon without such settings never loads the converters. So are the fields that an
+    application adds in a subclass."""
+    kind = next(one for one in reversed(type(table).__mro__) if issubclass(one, Struct) and one.__struct_fields__)
+    defaults = dict(zip(reversed(kind.__struct_fields__), reversed(kind.__struct_defaults__), strict=False))
+    for name in kind.__struct_fields__:
         value, default = getattr(table, name), defaults.get(name, ...)
         if value is not default and not (value == {} and hasattr(default, "factory")):
             from trio_sentinel.model.conversion import convert
 
-            kind = type(table)
             force_setattr(table, name, convert(f"{kind.__name__}.{name}", value, get_type_hints(kind)[name]))
 
 

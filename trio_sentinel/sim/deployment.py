@@ -117,7 +117,7 @@ class Deployment:
         relay: bool = False,
         stock: Annotated[Sequence[str | None], AS_GIVEN] = (),
         name: str = "mymaster",
-        seed: int = 0,
+        seed: int | float | str | bytes | None = 0,
         follow_clock: bool | None = None,
         down_after_s: Seconds | None = None,
         crash_after_s: Seconds | None = None,
@@ -134,7 +134,7 @@ class Deployment:
             durable: how many replicas must confirm a write in durable mode; 0 disables it.
             relay: acknowledge a write only once it is confirmed, as the relay does. Needs `durable`.
             stock: for each sentinel, None for trio-sentinel, ``"redis 7"`` or ``"valkey 9"``.
-            seed: determines all random delays and orderings.
+            seed: determines all random delays and orderings. With None, each run differs.
             follow_clock: True shares one time with Trio's fake clock, also after `advance`. False ignores that clock.
             down_after_s, crash_after_s, failover_timeout_s: other names for the options without ``_s``.
         """

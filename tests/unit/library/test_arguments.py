@@ -1,10 +1,13 @@
 """A natural argument works or is refused by name, and an application's mistake never stops the sentinel."""
 
+import enum
 import inspect
 import logging
 import re
+import ssl
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -17,7 +20,8 @@ from trio_sentinel.library.subscriptions import CHANNELS
 from trio_sentinel.wire import notifications
 
 MASTER = Address("127.0.0.1", NOBODY)
-FORMS = [MASTER, str(MASTER), tuple(MASTER), list(MASTER), str(MASTER).encode(), (b"127.0.0.1", b"9")]
+Text = enum.Enum("Text", {"MASTER": str(MASTER)}, type=str)
+FORMS = [Text.MASTER, MASTER, str(MASTER), tuple(MASTER), list(MASTER), str(MASTER).encode(), (b"127.0.0.1", b"9")]
 SECOND = timedelta(seconds=1)
 
 
@@ -42,6 +46,19 @@ async def test_wait_master_recognises_the_old_master_in_any_form(sentinel, nurse
     await wait_all_tasks_blocked()
     assert not returned
     assert await sentinel.wait_master("orders", other_than="127.0.0.1:8") == MASTER
+
+
+async def test_wait_master_resolves_a_name_that_only_the_application_uses(sentinel, monkeypatch, nursery):
+    await sentinel.configure(resolve_hostnames=True)
+    monkeypatch.setattr(type(sentinel._running.bridge), "resolve", lambda _, host, answer: answer(MASTER.host))
+    nursery.start_soon(lambda: sentinel.wait_master("orders", other_than="localhost:9"))
+    await wait_all_tasks_blocked()
+    assert nursery.child_tasks
+    nursery.cancel_scope.cancel()
+
+
+async def test_wait_master_takes_a_placeholder_for_no_master(sentinel):
+    assert await sentinel.wait_master("orders", other_than=Address("", 0)) == MASTER
 
 
 async def test_operator_commands_take_an_address_in_any_form(sentinel):
@@ -98,6 +115,7 @@ REFUSED = {
     "secret must be str or bytes": lambda _: api.peer_proofs(Path("secret")),
     "tls must be SSLContext": lambda _: follow_master("m", [MASTER], tls=True),
     "each sentinel must be an address": lambda _: follow_master("m", "a:1,b:2"),
+    "each key of sentinels must be an address": lambda _: follow_master("m", {"127.0.0.1": 9}),
     "seeds must be a list": lambda _: sim.soak(100),
     "Plan.servers must be a list": lambda _: sim.Plan(settings={"quorum": 1}, servers=3),
 }
@@ -134,6 +152,57 @@ async def test_a_faulty_predicate_fails_in_the_task_that_waits(sentinel, wait):
         await wait_all_tasks_blocked()
         await move_master(sentinel)
     await sentinel.flush()
+
+
+async def test_a_predicate_may_subscribe_to_another_master_or_exit(sentinel):
+    def predicate(new, old):
+        raise SystemExit(sentinel.address("other").value)
+
+    async def subscriber():
+        with pytest.raises(SystemExit):
+            await sentinel.address("orders").wait_transition(predicate)
+
+    await sentinel.monitor("other", "127.0.0.3", NOBODY, 2)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(subscriber)
+        await wait_all_tasks_blocked()
+        await move_master(sentinel)
+    await sentinel.flush()
+
+
+@pytest.mark.parametrize("flag", [None, "", 0, 1, "1", "yes", "True"])
+def test_a_flag_may_come_from_the_environment(flag):
+    assert api.Journal(enabled=flag).enabled is bool(flag)
+
+
+async def test_a_configuration_takes_subclasses_pairs_and_empty_values(tmp_path):
+    class OwnJournal(api.Journal, frozen=True, kw_only=True):
+        parent: "OwnJournal | None" = None
+
+    class OwnConfig(api.SentinelConfig):
+        def __init__(self):
+            given = {"masters": {}, "durable": [("*", False)], "journal": OwnJournal(max_mb=1)}
+            limits = {"replica": api.BufferLimit()}
+            super().__init__(state=tmp_path, port=0, bind="127.0.0.1", client_output_buffer_limit=limits, **given)
+
+    async with open_sentinel(OwnConfig(), options=None) as sentinel:
+        assert not sentinel.masters
+    assert api.Zones(exclude="").exclude == ()
+
+
+def test_follow_master_takes_the_keys_of_a_dict_and_a_wrapped_tls_context():
+    context = Mock(spec=dir(ssl.SSLContext))
+    settings = follow_master("m", {MASTER: "west"}, tls=context)._settings
+    assert (settings.sentinels, settings.server_login.tls) == ((MASTER,), context)
+
+
+def test_the_current_master_can_be_doubted_while_there_is_none():
+    with follow_master("m", [MASTER]) as master:
+        master.doubt(master.current)
+
+
+def test_a_simulation_can_be_seeded_with_a_name():
+    assert sim.Deployment(sentinels=1, replicas=0, seed="orders").master
 
 
 async def test_a_faulty_log_filter_does_not_stop_the_sentinel(tmp_path, capsys):

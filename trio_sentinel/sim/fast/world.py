@@ -13,7 +13,7 @@ Action = Callable[..., object]
 class World:
     """A clock in whole milliseconds, a queue of planned actions, and the random numbers of the run."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: float | str | bytes | None) -> None:
         self.random = random.Random(seed)
         self.now_ms = 1_000_000
         self._queue: list[tuple[int, int, Action, tuple[Any, ...]]] = []
