@@ -196,6 +196,10 @@ def test_follow_master_takes_the_keys_of_a_dict_and_a_wrapped_tls_context():
     assert (settings.sentinels, settings.server_login.tls) == ((MASTER,), context)
 
 
+def test_a_password_may_be_a_number_as_yaml_reads_it():
+    assert follow_master("m", [MASTER], password=1234)._settings.server_login.password == 1234
+
+
 def test_the_current_master_can_be_doubted_while_there_is_none():
     with follow_master("m", [MASTER]) as master:
         master.doubt(master.current)
