@@ -97,6 +97,7 @@ def test_flushall_is_a_write_but_a_new_disk_is_not() -> None:
     assert proven(wiped(), file(1), file(2, keys=0, key=None)) == [B]
     assert proven(wiped(), file(1), running(tail=2, keys=0, key=None)) == [B]
     assert proven(file(1), file(2), wiped(intact=True)) == [A]
+    assert proven(file(1), file(2), resynchronised(keys=0, marker=None)) == [A]
 
 
 def test_writes_that_the_last_failover_left_behind_do_not_count() -> None:
@@ -110,6 +111,11 @@ def test_writes_that_the_last_failover_left_behind_do_not_count() -> None:
 
 def test_a_replica_that_has_the_new_id_may_still_lack_writes_from_before_the_fork() -> None:
     assert proven(gone(), running(499), running(500, OLD)) == [B]
+
+
+def test_offsets_need_no_markers_and_overrule_them() -> None:
+    assert proven(dump(**UNREAD), dump(2001, **UNREAD), dump(**UNREAD)) == [A]
+    assert proven(gone(), running(), running(2001, marker=OLD_MARKER)) == [B]  # a client has restored that key
 
 
 def test_offsets_decide_before_the_ledger_has_an_entry() -> None:
@@ -184,6 +190,13 @@ def test_a_proof_may_leave_out_at_most_w_holders() -> None:
     assert guessed(gone(), gone(), flushed(2), flushed(2), uncounted) == [B, C]
     assert proven(gone(), file(None), flushed(2), flushed(2), flushed(1)) == [B, C]
     assert guessed(gone(), running(), flushed(2), superseded=(A,)) == [B]
+
+
+def test_a_server_that_is_behind_the_best_one_can_still_be_ahead_of_an_uncounted_one() -> None:
+    """Then it may have confirmed a write together with the best one."""
+    assert proven(gone(), flushed(1, rewritten=True), flushed(2), flushed(3), flushed(1)) == [C]
+    assert proven(gone(), running(1100), running(1200, tail=2), flushed(3), flushed(0)) == [B, C]
+    assert guessed(file(3), flushed(1, rewritten=True), flushed(2)) == [M]
 
 
 def test_a_guess_prefers_the_server_that_can_lack_least() -> None:

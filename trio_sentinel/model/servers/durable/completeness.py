@@ -77,8 +77,9 @@ def compare(
     contenders = {one: its for one, its in ranges.items() if its.high >= reached}  # the others certainly have less
 
     def may_have_more(than: Copy) -> list[Copy]:
-        """Between two running servers, the offsets will show that."""
-        others = (one for one in contenders if one is not than and (one.is_file or than.is_file))
+        """A server that is behind one contender can still be ahead of another. Between two running servers, the offsets
+        will show that."""
+        others = (one for one in ranges if one is not than and (one.is_file or than.is_file))
         return [one for one in others if ranges[one].high > ranges[than].low]
 
     def covers_a_witness(copy: Copy) -> bool:
@@ -86,9 +87,13 @@ def compare(
         return rule.has_a_witness(holders, replicas - ignored)
 
     def settled(highest: list[Copy]) -> list[Address]:
-        files, low = [one.address for one in highest if one.is_file], max(ranges[one].low for one in highest)
+        """Only a running server can exclude another from the comparison of offsets, because a file takes no part."""
+        files = [one.address for one in highest if one.is_file]
+        if len(files) == len(highest):
+            return files
+        low = max(ranges[one].low for one in highest if not one.is_file)
         rivals = [one.address for one in ranges if not one.is_file and ranges[one].high >= low]
-        return files if len(files) == len(highest) else [*by_offsets(rivals, unknown), *files]
+        return [*by_offsets(rivals, unknown), *files]
 
     proven = (
         [one for one in contenders if not may_have_more(one)]
