@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.model.durable_views import (
+    A_BY_NAME,
     FLUSHES,
     LONG_AGO,
     NEW,
@@ -129,6 +130,7 @@ def test_with_flushing_any_superseded_replica_may_have_reconnected_before_the_po
     assert counts(gone())
     assert counts(file())
     assert not counts(running())
+    assert A not in conditions(gone(), gone(upstream=True), flushed())
     assert not counts(file(catch_up_point=Point(NEW, 0)))  # the master was heard after its restart
 
 
@@ -162,7 +164,7 @@ def test_a_server_that_has_answered_a_peer_since_the_last_restart_has_not_lost_p
 def test_peers_are_told_which_servers_have_answered_within_ten_seconds() -> None:
     view = View(running(last_ok_at_ms=NOW - 9999), running(last_ok_at_ms=NOW - 10_000), running(foreign_reason="other"))
     assert view.ask(holders.answering) == (M,)
-    view.with_report(answering=(M, A))
+    view.with_report(answering=(M, A_BY_NAME))
     assert [one for one in (M, A, B) if view.ask(holders.has_answered_a_peer, view[one])] == [A]
 
 

@@ -125,6 +125,7 @@ def test_a_file_of_the_previous_epoch_is_current_only_if_the_power_failed_just_a
 
 FILES = {
     "without serve": (file(None), Marker(MARKER)),
+    "evicted without serve": (file(None, None), None),
     "after a power failure": (file(30), Marker(MARKER, 30)),
     "after a crash": (file(30, whole=True), Marker(MARKER, 30, is_whole=True)),
     "a note of 0.2.0": (file(at_start=FileEnd(Position(2, 1000), 30)), Marker(MARKER, 30)),

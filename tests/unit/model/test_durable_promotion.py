@@ -65,7 +65,8 @@ def test_a_slow_server_gets_more_time_after_an_attempt_has_timed_out() -> None:
 
 def test_a_forecast_can_leave_out_the_master() -> None:
     view = View(leading(), following(), following())
-    assert (view.result, view.ask(choice.expected, master_lost=True).address) == (M, A)
+    assert view.ask(choice.expected).address == M
+    assert view.ask(choice.expected, master_lost=True).address == A
 
 
 def test_at_most_w_servers_may_be_missing() -> None:
@@ -144,6 +145,7 @@ def test_the_count_of_a_running_server_is_awaited_only_if_it_can_decide() -> Non
     assert after(2999, 1).choice.refusal.fields == {"servers": str(B), "left": "1 ms"}
     assert after(3000, 1).result == (B, "1.0 kB of writes")
     assert after(0, 0).result == B
+    assert View(*[file(None)] * 3, running(tail=5), running(marker_detached_at_ms=NOW)).choice.address == C
     assert after(0, None).result == (B, "the writes since the last position marker")
 
 
@@ -207,6 +209,15 @@ def test_among_equals_a_restarted_master_that_no_peer_reaches_comes_last() -> No
         assert result(better, file(), file()) == M
 
 
+def test_a_complete_replica_is_promoted_even_if_it_is_empty_or_already_a_master() -> None:
+    assert result(gone(), running(2001, keys=0), running()) == A
+    assert result(gone(), leading(2001), running()) == A
+
+
+def test_a_replica_whose_info_is_too_old_is_not_promoted() -> None:
+    assert View(gone(), running(2001, info_at_ms=NOW - 5001), running()).choice.address == B
+
+
 def test_a_drained_replica_is_promoted_only_for_its_data() -> None:
     assert result(gone(), running(), running(), overrides=[Drain(host=A.host)]) == B
     assert result(gone(), running(2001), running(), overrides=[Drain(host=A.host)]) == A
@@ -255,6 +266,7 @@ def test_a_rescue_among_diverged_servers_takes_the_one_with_the_most_of_the_time
     assert rescued(dump(), gone(), diverged, ranked=None) == M
     assert rescued(dump(), running(2001, keys=0), diverged | {"intact": False}) == M
     assert rescued(wiped(), dump(), diverged) == A
+    assert rescued(wiped(), running(keys=0), diverged) == A
 
 
 def test_a_rescue_prefers_only_a_replica_that_was_in_sync_to_a_master_with_unknown_data() -> None:
