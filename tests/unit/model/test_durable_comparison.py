@@ -113,6 +113,12 @@ def test_a_replica_that_has_the_new_id_may_still_lack_writes_from_before_the_for
     assert proven(gone(), running(499), running(500, OLD)) == [B]
 
 
+def test_offsets_begin_again_after_a_start_from_a_file() -> None:
+    forks = {NEXT: Fork(NEW, 2000, 0)}
+    assert proven(gone(), running(), running(1, NEXT), forks=forks) == [B]
+    assert proven(gone(), running(2001), running(1, NEXT), forks=forks, promotions={NEXT: None}) == [B]
+
+
 def test_offsets_need_no_markers_and_overrule_them() -> None:
     assert proven(dump(**UNREAD), dump(2001, **UNREAD), dump(**UNREAD)) == [A]
     assert proven(gone(), running(), running(2001, marker=OLD_MARKER)) == [B]  # a client has restored that key
@@ -190,6 +196,12 @@ def test_a_proof_may_leave_out_at_most_w_holders() -> None:
     assert guessed(gone(), gone(), flushed(2), flushed(2), uncounted) == [B, C]
     assert proven(gone(), file(None), flushed(2), flushed(2), flushed(1)) == [B, C]
     assert guessed(gone(), running(), flushed(2), superseded=(A,)) == [B]
+    assert guessed(file(None), *[flushed(2)] * 4, readers=(TOOL,)) == [A, B, C, D]
+
+
+def test_a_server_that_is_certainly_behind_never_wins() -> None:
+    assert proven(file(None), flushed(1), flushed(2), flushed(0), flushed(0)) == [B]
+    assert guessed(file(None), file(None), running(900, marker=EARLIER)) == [M]
 
 
 def test_a_server_that_is_behind_the_best_one_can_still_be_ahead_of_an_uncounted_one() -> None:
@@ -204,6 +216,7 @@ def test_a_guess_prefers_the_server_that_can_lack_least() -> None:
     assert guessed(file(30), file(30, whole=True), running()) == [B]
     assert guessed(file(30), resynchronised(1020), running()) == [B]
     assert guessed(file(30), BEHIND, resynchronised()) == [B]
+    assert guessed(file(30), file(None, EARLIER), resynchronised()) == [B]
     assert guessed(file(marker=None), file(30), running()) == [B]
     assert guessed(file(marker=None), file(30), file(30)) == [M]
     assert guessed(file(1, rewritten=True), file(2, rewritten=True), BEHIND) == [A]
@@ -224,6 +237,7 @@ def test_a_file_without_a_marker_is_overwritten_only_if_some_server_has_followed
     assert result(wiped(), unmarked, file()) is Code.DIVERGED
     assert result(wiped(), unmarked, running()) == (B, SINCE_MARKER)
     assert result(unmarked, unmarked, unmarked) == (M, SINCE_MARKER)
+    assert result(file(0, OLD_MARKER), unmarked, file()) == (B, SINCE_MARKER)
     assert result(wiped(), unmarked, file(), file(), file(1)) == (D, SINCE_MARKER)
     assert result(wiped(), unmarked, unmarked, file(), file(1)) is Code.DIVERGED
     assert result(wiped(), dump(), file(30)) == (B, "970 B of writes")

@@ -23,9 +23,10 @@ from tests.unit.model.durable_views import (
     silent,
     wiped,
 )
-from tests.unit.model.given import NAME, given, replica_info
+from tests.unit.model.given import NAME, given, master_info, replica_info
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.observations import NEVER_MS, Contact, Restart
+from trio_sentinel.model.observe.history.durability import note_fence
 from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers.durable import (
@@ -77,6 +78,13 @@ def test_the_fence_closes_four_seconds_after_the_last_contact_of_any_replica() -
     view = View(*servers, detect=Detect(wait_for_fence=False))
     assert view.ask(fence.closed_at_ms, [A, B, C, D]) == 0
     assert not view.ask(fence.have_masters_stopped, [A, B, C, D])
+
+
+@pytest.mark.parametrize(("lag_ms", "is_stalled"), [(1000, False), (2000, True)])
+def test_a_missed_acknowledgement_of_the_second_replica_is_noticed_before_the_fence_closes(lag_ms, is_stalled) -> None:
+    view = View(leading(), following(), following(), w=2)
+    view.ask(note_fence, view[M], master_info(replicas=(A, B), heard_ago_ms=(0, lag_ms), good_replicas=2))
+    assert (view[M].durability.stall is not None) is is_stalled
 
 
 def test_a_replica_can_be_heard_for_three_seconds_longer_than_its_info_suggests() -> None:

@@ -130,7 +130,7 @@ def test_with_flushing_any_superseded_replica_may_have_reconnected_before_the_po
     assert counts(gone())
     assert counts(file())
     assert not counts(running())
-    assert A not in conditions(gone(), gone(upstream=True), flushed())
+    assert A not in conditions(running(), gone(upstream=True), flushed())
     assert not counts(file(catch_up_point=Point(NEW, 0)))  # the master was heard after its restart
 
 
@@ -171,7 +171,7 @@ def test_peers_are_told_which_servers_have_answered_within_ten_seconds() -> None
 @pytest.mark.parametrize("sign", ["seen_at_ms", "last_ok_at_ms", "loading_changed_at_ms"])
 def test_the_wait_begins_again_with_each_sign_of_life_from_a_connected_server(sign) -> None:
     def until_ms(**fields):
-        view = View(silent(**{sign: NOW}, **fields), file(seen_at_ms=NOW - 4000), running(seen_at_ms=NOW))
+        view = View(file(seen_at_ms=NOW - 4000), silent(**{sign: NOW}, **fields), running(seen_at_ms=NOW))
         return ask(view, holders.awaited_until_ms)
 
     assert until_ms(open=True) == NOW + 10_000

@@ -113,6 +113,7 @@ def test_a_file_of_the_previous_epoch_is_current_only_if_the_power_failed_just_a
     cut = file(0, PROMOTION)
     assert is_current(cut)
     assert not is_current(cut, epoch=0)
+    assert not is_current(cut, entries=(Entry(OLD, 1), Entry(NEW, 2, Fork(OLD, 500, 0))))
     assert not is_current(cut, entries=ENTRIES[1:])
     assert not is_current(cut, entries=(Entry(OLD, 1), Entry(NEW, 2)))
     assert not is_current(cut | {"marker_read_at": None})

@@ -120,6 +120,7 @@ def test_a_replica_has_caught_up_with_all_that_later_failovers_have_kept() -> No
     assert not has_reached(following(), None)
     assert not has_reached(silent(data=None), LEFT_AT)
     assert has_reached(following(1, NEXT), LEFT_AT, entries=(*ENTRIES, Entry(NEXT, 3)))
+    assert has_reached(following(1, NEXT), LEFT_AT, entries=(*ENTRIES, Entry(NEXT, 3, Fork(NEW, 1900, 0))))
 
 
 # ---------------------------------------------------------------- attaching
@@ -183,6 +184,14 @@ def test_any_other_server_is_attached_only_to_a_master_that_has_had_w_replicas_s
         assert may_attach(server | changed, master(w, NOW, NOW - 1), w=w)
         assert not may_attach(server | changed, master(w, NOW - 1, NOW), w=w)
         assert not may_attach(server | changed, master(w - 1, NOW, NOW), w=w)
+
+
+def test_the_old_master_is_attached_only_if_its_successor_has_had_w_replicas_since_it_became_a_master() -> None:
+    view = View(leading(), leading(good_replicas=0), following())
+    assert not view.ask(membership.may_attach, M, A)
+    for asked_at_ms, is_allowed in ((NOW - 1, False), (NOW, True)):
+        view = View(leading(), leading(info_asked_at_ms=asked_at_ms), following(), role_since_ms=NOW)
+        assert view.ask(membership.may_attach, M, A) is is_allowed
 
 
 def test_a_promoted_server_is_not_taken_for_a_replica_of_its_last_master() -> None:
@@ -275,6 +284,7 @@ def test_discarded_writes_were_unconfirmed_if_fewer_than_w_replicas_had_them() -
 def test_nothing_is_proven_about_unknown_servers_or_streams() -> None:
     assert prove(after_failover(500, 500, 500, 500, readers=(TOOL,))) is False
     assert prove(after_failover(500, 500).with_report(UNLISTED)) is False
+    assert prove(after_failover(500, servers=HEALTHY, superseded=(B,))) is False
     assert prove(after_failover(500, 500, 501, servers=HEALTHY)) is False  # it was forgotten since
     assert prove(after_failover(500, 500), (OLD, OTHER)) is False
     assert after_failover(500, 500).ask(confirmers.prove, [OLD], {}) is False

@@ -129,6 +129,7 @@ def test_no_server_is_awaited_that_cannot_have_a_confirmed_write_alone() -> None
 
 def test_a_server_that_is_loading_is_awaited() -> None:
     assert result(running(loading=True), file(), file()) is Code.AWAITS_LOAD
+    assert result(file(), running(loading=True), file()) is Code.AWAITS_LOAD
     assert result(gone(loading=True), file(seen_at_ms=NOW), file()) is Code.AWAITS_HOLDER
     assert result(running(identified=False), file(), file()) is Code.AWAITS_HOLDER
 
