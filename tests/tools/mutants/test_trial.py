@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import os
 import signal
@@ -53,7 +54,10 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_a_function_gets_its_mistake_where_it_stands(folder: Path) -> None:
     product = importlib.import_module("made_for_trial")
     assert not product.bigger(1, 1)
-    assert Functions(folder).replace(one("return a >= b"), folder)
+    gc.freeze()  # as after the collection of the tests
+    functions = Functions(folder)
+    gc.freeze()
+    assert functions.replace(one("return a >= b"), folder)
     product.bigger.cache_clear()
     assert product.bigger(1, 1)
 
