@@ -74,6 +74,7 @@ def test_a_sentinel_that_hangs_is_noticed_by_all_and_answers_again_later() -> No
             sentinel.moved["m0"] = new.address, 2
         wait_for(lambda: sentinel.opened > 1)
         sentinel.hangs = False
-        assert [follower.address() for follower in followers] == [new.address, old.address, old.address]
+        # An answer from just before the hang can still confirm the old master for a moment.
+        wait_for(lambda: [follower.address() for follower in followers] == [new.address, old.address, old.address])
         for follower in followers:
             follower.close()
