@@ -10,6 +10,7 @@ import sys
 from itertools import count
 
 from trio_sentinel.cli import main
+from trio_sentinel.cli.importing import old_deployment
 from trio_sentinel.client.connection import Connection
 
 CHANGE = re.compile(rb"\r\n(SET|REWRITE|REPLICAOF|FLUSHALL)\r\n")
@@ -23,7 +24,11 @@ if __name__ == "__main__":
         if CHANGE.search(data) and (next(steps) == int(last) if last.isdecimal() else last.encode() in data):
             os.kill(os.getpid(), signal.Signals[name])
 
-    Connection._send = send_and_count
+    async def no_hellos(*_):
+        """These tests have no old sentinels, and each cutover would listen for their whole, generous ``--timeout``."""
+        return []
+
+    Connection._send, old_deployment._listen = send_and_count, no_hellos
     if name != "SIGKILL":
         signal.signal(signal.Signals[name], signal.SIG_DFL)  # a background job inherits ignored signals
     status = main(words)

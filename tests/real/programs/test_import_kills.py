@@ -33,7 +33,7 @@ BEFORE = {
 EXHAUSTIVE = os.environ.get("IMPORT_KILLS") == "all"
 """Otherwise only the durable cutover gets every option after every step, and the other commands get one option each."""
 SIDE_BY_SIDE = 10 if EXHAUSTIVE else 3
-"""A round mostly waits for hellos and for its sentinel."""
+"""A round mostly waits for its sentinel."""
 ADVICE = re.compile(r"repeat the command (?:without |with ((?:--[a-z-]+ ?)+))")
 
 

@@ -102,9 +102,12 @@ async def _import(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
         return access.GOOD
     option = next((one for one in ("finish", "abort", "replace") if getattr(given, one)), "copy")
     request = dispatch.Request(option, given.writers_stopped, given.discard_new_writes, given.ignore_modules)
-    warnings = await dispatch.run(target, source, request)
-    for warning in warnings:
-        say(f"Warning: {warning}")
+    warnings: list[str] = []
+    try:
+        await dispatch.run(target, source, request, warnings)
+    finally:  # a repeated command skips the steps that are done, so it would not warn of them
+        for warning in warnings:
+            say(f"Warning: {warning}")
     return access.WARNING if warnings else access.GOOD
 
 

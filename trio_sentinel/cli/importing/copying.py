@@ -30,15 +30,23 @@ async def verify(target: Target, source: Source, facts: Facts, *, ignores_module
 
 
 async def start(
-    master: Connection, target: Target, source: Source, facts: Facts, action: Action, *, ignores_modules: bool
-) -> list[str]:
-    """Make the master a replica of the source. Returns warnings."""
+    master: Connection,
+    target: Target,
+    source: Source,
+    facts: Facts,
+    action: Action,
+    warnings: list[str],
+    *,
+    ignores_modules: bool,
+) -> None:
+    """Make the master a replica of the source. Adds to `warnings`."""
     shared, was_copying = await target.shared_settings(), facts.copied is not None
     await verify(target, source, facts, ignores_modules=ignores_modules)
-    warnings, note = await target.repair(shared), facts.note
+    warnings += await target.repair(shared)
+    note, wanted = facts.note, await _link_settings(master, source, shared, was_copying=was_copying)
     flushes = not was_copying and action.erases  # a replica loses its keys with the next snapshot
     if flushes:
-        await _rehearse(master, target, source, await _link_settings(master, source, shared, was_copying=False))
+        await _rehearse(master, target, source, wanted)
     if action is Action.START_OVER or facts.stage is Stage.CUTOVER:  # clients must not wait for a whole new copy
         warnings += await rollback.reopen(target, source, facts)
     if facts.stage is Stage.FINISHED:  # that note must not outlive the data
@@ -56,11 +64,11 @@ async def start(
     await target.record(Migration.after(note, Stage.COPYING, source.address, replicas=len(replicas)))
     if not was_copying:
         await _require_empty(master, target, source)  # that wait may have been long
+    # Not `wanted`: it has the title without the new note.
     await _change_link(master, source, await _link_settings(master, source, shared, was_copying=was_copying))
     if facts.copied != source.address:
         await servers.require(master, "REPLICAOF", source.address.host, str(source.address.port))
     say(f"{target.name}: {target.master} is copying {source.address}")
-    return warnings
 
 
 async def wait(target: Target, source: Source) -> None:

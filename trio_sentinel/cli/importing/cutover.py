@@ -46,7 +46,7 @@ async def finish(
             _check_data(await wait_copied(target, source, lock=master), facts.old)
             await comparison.report(target, source, ignores_modules=True)  # the data has loaded without them
             shared = await target.shared_settings()
-            replicas, warnings = await old_deployment.verify(source, target.addresses, expected)
+            replicas, warnings = await old_deployment.verify(source, target.addresses, expected, master)
             await wait_reached(master, source, await source.info())  # writes then pause only for the last few
             if writers_stopped:
                 warnings = []  # they are about fences

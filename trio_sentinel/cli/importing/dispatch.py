@@ -29,25 +29,24 @@ class Request(NamedTuple):
     ignores_modules: bool
 
 
-async def run(target: Target, source: Source, request: Request) -> list[str]:
-    """Returns warnings. Raises Unusable or NoAnswer if the command is refused or fails."""
+async def run(target: Target, source: Source, request: Request, warnings: list[str]) -> None:
+    """Adds to `warnings`. Raises Unusable or NoAnswer if the command is refused or fails."""
     try:
         async with locked_master(target) as master:
             facts = await _read(master, target, source)
             action = _choose(facts, request)
-            warnings = await _act(action, master, target, source, facts, request)
+            await _act(action, master, target, source, facts, request, warnings)
         if action is Action.COPY or action.erases:
             await copying.wait(target, source)  # without the lock, so that --abort works in another terminal
             facts = await _fetch(target, source)
             say(describe(facts))
             if state_of(facts) is State.CUTOVER_INTERRUPTED:
                 warnings.append("If that fence is from a cutover to another deployment, --abort would lift it as well")
-    except (trio.Cancelled, KeyboardInterrupt):
+    except* (trio.Cancelled, KeyboardInterrupt):  # a group, if several servers were being queried
         alert("Interrupted.")
         with trio.CancelScope(shield=True), suppress(NoAnswer, Unusable):
             alert(describe(await _fetch(target, source)))
         raise
-    return warnings
 
 
 async def check(target: Target, source: Source, *, ignores_modules: bool) -> None:
@@ -87,22 +86,31 @@ def _refusal(facts: Facts) -> Unusable:
 
 
 async def _act(
-    action: Action, master: Connection, target: Target, source: Source, facts: Facts, request: Request
-) -> list[str]:
+    action: Action,
+    master: Connection,
+    target: Target,
+    source: Source,
+    facts: Facts,
+    request: Request,
+    warnings: list[str],
+) -> None:
     match action:
         case Action.COPY | Action.REPLACE | Action.START_OVER:
-            return await copying.start(master, target, source, facts, action, ignores_modules=request.ignores_modules)
+            await copying.start(
+                master, target, source, facts, action, warnings, ignores_modules=request.ignores_modules
+            )
         case Action.CUT_OVER:
-            return await cutover.finish(master, target, source, facts, writers_stopped=request.writers_stopped)
+            warnings += await cutover.finish(master, target, source, facts, writers_stopped=request.writers_stopped)
         case Action.ABORT | Action.ROLLBACK:
-            return await rollback.abort(master, target, source, facts, rolls_back=action is Action.ROLLBACK)
+            await rollback.abort(master, target, source, facts, warnings, rolls_back=action is Action.ROLLBACK)
         case _:
             assert action in (Action.CONFIRM, Action.WARN) and facts.note is not None
             await target.record(facts.note)  # the cutover may have been killed before it reached the replicas
             with suppress(Unusable):
                 await target.repair(await target.shared_settings())
             say(describe(facts))
-            return ["Both masters accept writes"] if action is Action.WARN else []
+            if action is Action.WARN:
+                warnings.append("Both masters accept writes")
 
 
 async def _fetch(target: Target, source: Source) -> Facts:

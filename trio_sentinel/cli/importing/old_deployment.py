@@ -15,8 +15,9 @@ import trio
 from trio_sentinel.cli.importing import servers
 from trio_sentinel.cli.importing.output import say
 from trio_sentinel.cli.importing.source import Source
+from trio_sentinel.cli.importing.waiting import POLL_S
 from trio_sentinel.client.access import Unusable
-from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
+from trio_sentinel.client.connection import Connection, NoAnswer, at_once, open_connection
 from trio_sentinel.model.values import Address, Hello
 from trio_sentinel.terminal import counted
 from trio_sentinel.wire import readings
@@ -24,7 +25,7 @@ from trio_sentinel.wire.fields import Fields
 from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
 LISTEN_S: Final = 2.5
-"""Each sentinel publishes a hello every 2 s, and its timer adds up to 0.1 s."""
+"""Each sentinel publishes a hello every 2 s, and its timer adds up to 0.1 s. ``--timeout`` raises this limit."""
 HELLO_FIELDS: Final = 8
 """Signatures may follow them."""
 
@@ -36,12 +37,12 @@ class Replicas(NamedTuple):
     warnings: list[str]
 
 
-async def verify(source: Source, ours: Collection[Address], expected: int) -> Replicas:
+async def verify(source: Source, ours: Collection[Address], expected: int, lock: Connection) -> Replicas:
     """Raises Unusable if the source may have been replaced. It had `expected` replicas when the copy began."""
     # The replicas are listed first. One that was promoted before is then named in a hello while we listen.
     old = await source.info()
     listed = source.replicas(old, ours)
-    hellos = await _listen(source)
+    hellos = await _listen(source, lock)
     infos, warnings = await read_replicas(source, listed, old)
     aliases = {source.address, *filter(None, map(servers.master_of, infos.values()))}
     own = set[Address]().union(*await at_once(_resolve, aliases))
@@ -97,17 +98,22 @@ def _follow(successor: Address) -> str:
     return f"To copy that master, repeat the command without --finish, and with {successor}"
 
 
-async def _listen(source: Source) -> list[Hello]:
-    """The hello with the highest configuration epoch for each master name; none if the user may not subscribe."""
-    heard = []
+async def _listen(source: Source, lock: Connection) -> list[Hello]:
+    """The hello with the highest configuration epoch for each master name; none if the user may not subscribe.
+    No hello ends the wait early: the sentinel that knows of a failover may be the one that is late."""
+    heard, listen_s = [], max(LISTEN_S, source.login.timeout_s)
     try:
         async with open_connection(source.address, source.login, resp3=False, endless=True) as connection:
             await servers.require(connection, "SUBSCRIBE", HELLO_CHANNEL)
-            with trio.move_on_after(LISTEN_S):
-                while True:
-                    *_, payload = await connection.hear()
-                    fields = str(payload).encode(errors="replace").split(b",")[:HELLO_FIELDS]
-                    heard.append(readings.hello(b",".join(fields)))
+            say(f"Listening for {listen_s:g} s, in case sentinels have replaced {source.address}")
+            deadline = trio.current_time() + listen_s
+            while trio.current_time() < deadline:
+                await lock.ask("PING")  # the server may close idle connections
+                with trio.move_on_after(POLL_S):
+                    while True:
+                        *_, payload = await connection.hear()
+                        fields = str(payload).encode(errors="replace").split(b",")[:HELLO_FIELDS]
+                        heard.append(readings.hello(b",".join(fields)))
     except servers.Refused:
         say(f"{source.address} denies SUBSCRIBE, so only its replicas can reveal a failover of the old deployment.")
     return [*{one.master: one for one in sorted(filter(None, heard), key=lambda one: one.config_epoch)}.values()]

@@ -16,12 +16,14 @@ from trio_sentinel.model.records.title import Migration, Stage
 from trio_sentinel.terminal import counted
 
 
-async def abort(master: Connection, target: Target, source: Source, facts: Facts, *, rolls_back: bool) -> list[str]:
-    """Make the old master writable, and the new one independent with whatever data it has. Returns warnings."""
+async def abort(
+    master: Connection, target: Target, source: Source, facts: Facts, warnings: list[str], *, rolls_back: bool
+) -> None:
+    """Make the old master writable, and the new one independent with whatever data it has. Adds to `warnings`."""
     imported = facts.note.source if facts.note and not facts.is_own_source else source.address
     note = Migration.after(facts.note, Stage.ABORTED, imported)
     if rolls_back or facts.copied is not None or facts.stage not in (None, Stage.ABORTED):
-        warnings = await reopen(target, source, facts)  # first, because clients may be waiting
+        warnings += await reopen(target, source, facts)  # first, because clients may be waiting
         if facts.copied is not None:
             await _wait_loaded(master)
             warnings += await target.promote(master, await target.shared_settings(), note)
@@ -35,10 +37,10 @@ async def abort(master: Connection, target: Target, source: Source, facts: Facts
     else:
         say(f"{target.name} is not copying another server")
         foreign = f"{source.address} is fenced, perhaps by a cutover to another deployment. If not:\n{LIFT}"
-        warnings = [foreign] if facts.is_fenced else []
-    if not (warnings := [*warnings, *await target.repair(await target.shared_settings())]):
+        warnings += [foreign] if facts.is_fenced else []
+    warnings += await target.repair(await target.shared_settings())
+    if not warnings:
         say("The replication settings of the new servers are restored")
-    return warnings
 
 
 async def reopen(target: Target, source: Source, facts: Facts) -> list[str]:

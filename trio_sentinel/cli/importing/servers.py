@@ -70,6 +70,11 @@ async def change_settings(connection: Connection, *changes: Mapping[str, str]) -
         _accepted(connection, words, reply)
 
 
+def save_error(reply: object) -> str:
+    """Why CONFIG REWRITE has left a file outdated; empty if it has succeeded, or the server has no file."""
+    return reply.text if isinstance(reply, ErrorText) and "without a config file" not in reply.text else ""
+
+
 def keys_by_database(info: Fields) -> dict[int, int]:
     """The number of keys in each database that has any."""
     return {int(name[2:]): number(_parts(info[name]), "keys") for name in _numbered(info, "db")}

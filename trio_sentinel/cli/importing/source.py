@@ -141,7 +141,7 @@ class Source:
                     required = number(await servers.read_settings(connection, [REQUIRED]), REQUIRED)
                     if required >= FENCE:
                         await servers.change_settings(connection, {REQUIRED: str(required - FENCE)})
-                        await _unsave_fence(connection)
+                        return await _unsave_fence(connection)
             except (NoAnswer, servers.Refused) as error:  # the fence may have been set with another login
                 return f"{address} may still refuse writes: {servers.cause(error)}\n{LIFT}"
             return ""
@@ -161,13 +161,19 @@ async def fence(connection: Connection) -> None:
             await servers.change_settings(connection, {MAX_LAG: "10"})
 
 
-async def _unsave_fence(connection: Connection) -> None:
+async def _unsave_fence(connection: Connection) -> str:
     """In a failover, the old sentinels save the fence in a server's file, from which a restart would bring it back.
-    A file that they have never rewritten stays untouched. So does one of durable mode, which resets the setting."""
+    A file that they have never rewritten stays untouched. So does one of durable mode, which resets the setting.
+    Returns a warning, or an empty string."""
     calls = info_fields(await connection.ask("INFO", "commandstats"))
     is_durable = Title.of(await servers.read_settings(connection, [TITLE_SETTING])).unfenced is not None
-    if calls.keys() & {"cmdstat_slaveof", "cmdstat_config|rewrite"} and not is_durable:
-        await connection.ask("CONFIG", "REWRITE")
+    if is_durable or calls.keys().isdisjoint({"cmdstat_slaveof", "cmdstat_config|rewrite"}):
+        return ""
+    error = servers.save_error(await connection.ask("CONFIG", "REWRITE"))
+    return error and (
+        f"{connection.where} may refuse writes after a restart, because CONFIG REWRITE has failed: {error}\n"
+        f"If its configuration file has {REQUIRED} {FENCE} + N, change that to N"
+    )
 
 
 async def is_fenced(connection: Connection) -> bool:

@@ -212,6 +212,5 @@ def _is_rewriting(info: Fields) -> bool:
 
 
 def _unsaved(address: Address, reply: object) -> list[str]:
-    if not isinstance(reply, ErrorText) or "without a config file" in reply.text:
-        return []
-    return [f"{address} could not save its settings, so check masterauth in its file: {reply.text}"]
+    error = servers.save_error(reply)
+    return [f"{address} could not save its settings, so check masterauth in its file: {error}"] if error else []
