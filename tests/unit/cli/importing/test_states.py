@@ -1,0 +1,184 @@
+"""``import`` finds out where it stands, and erases or rolls back only on request."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from tests.unit.cli.importing import deployments as states
+from tests.unit.cli.importing.deployments import DONE, REFUSED, WARNED
+from tests.unit.cli.importing.fake_server import REQUIRED, TITLE
+from trio_sentinel.reports.status import SentinelReport
+
+START_OVER = "--replace --discard-new-writes"
+
+
+@pytest.mark.parametrize(("state", "steps"), [(states.copying, [""]), (states.finished, ["", "--finish"])])
+def test_the_command_leaves_the_settings_and_files_from_which_the_other_tests_start(both, state, steps):
+    for options in steps:
+        both.expect(DONE, options)
+    left, run_id = both.configuration(), both.old.run_id
+    both.reset()
+    both.old.run_id = run_id
+    state(both)
+    assert both.configuration() == left
+
+
+@pytest.mark.parametrize(
+    ("state", "source", "name", "refused"),
+    [
+        (states.empty, "old", "empty", ["--finish"]),
+        (states.occupied, "old", "occupied", ["", "--finish"]),
+        (states.source_lost, "old", "source lost", ["", "--finish", "--check", START_OVER]),
+        (states.copying, "other", "source unrelated", ["", "--finish"]),
+        (states.copying, "mistyped", "copying", ["", "--finish", START_OVER]),
+        (states.copy_broken, "old", "copy broken", ["", "--finish"]),
+        (states.cutover_interrupted, "old", "cutover interrupted", ["", START_OVER]),
+        (states.cutover_unverified, "old", "cutover unverified", ["", "--finish", "--abort", "--replace"]),
+        (states.finished, "old", "finished", ["--abort", "--replace"]),
+        (states.fence_lost, "old", "fence lost", ["", "--abort", "--replace"]),
+        (states.finished, "other", "other source", ["", "--finish", "--abort --discard-new-writes", "--replace"]),
+    ],
+)
+def test_a_refusal_names_the_state_and_changes_nothing(both, state, source, name, refused):
+    state(both)
+    for options in refused:
+        both.refuses(options, f"State: {name}\n", source)
+
+
+@pytest.mark.parametrize(
+    ("state", "options", "status"),
+    [
+        (states.empty, "--check", DONE),
+        (states.occupied, "--abort", DONE),
+        (states.copying, "", DONE),
+        (states.copying, "--replace", DONE),
+        (states.finished, "", DONE),
+        (states.fence_lost, "--finish", WARNED),
+    ],
+)
+def test_a_check_or_a_repeated_step_changes_nothing(both, state, options, status):
+    state(both)
+    before, keys = both.configuration(), both.new.keys
+    both.expect(status, options)
+    assert both.configuration() == before and keys <= both.new.keys
+
+
+@pytest.mark.parametrize("state", [states.copy_broken, states.finished])
+def test_the_only_copy_is_never_erased_even_if_it_is_one_key(both, state):
+    both.has_writer = False
+    state(both)
+    both.old.flush()
+    both.refuses(START_OVER, "may be the only copy")
+    assert "--replace" not in both.said
+    both.old.stop()
+    both.refuses(START_OVER, "Cannot query the old master")
+    assert "--replace" not in both.said
+
+
+def test_an_empty_source_can_be_imported_if_no_imported_key_is_lost(both):
+    both.has_writer = False
+    both.old.flush()
+    both.new.write()
+    for options in ("--replace", "--abort", "--replace"):
+        both.expect(DONE, options)
+
+
+def test_a_finished_import_is_remembered_without_the_old_master_and_by_any_one_server(both):
+    states.copying(both)
+    earlier = both.news[1].settings[TITLE]
+    both.expect(DONE, "--finish")
+    both.old.stop()
+    both.news[2].restart()
+    both.new.settings[TITLE] = both.news[1].settings[TITLE] = earlier
+    both.expect(DONE, "--check", "State: finished")
+    both.expect(DONE, "--finish", "State: finished")
+
+
+@pytest.mark.parametrize("forgotten", [{"run_id": "another"}, {"master_replid": "another"}])
+def test_the_source_is_recognised_under_another_name(both, forgotten):
+    both.dns["alias"] = "old"
+    states.copying(both)
+    both.expect(DONE, "--finish", source="alias")
+    both.old.reports |= forgotten
+    both.expect(DONE, "--abort --discard-new-writes", "old:6379 accepts writes again")
+
+
+def test_a_cutover_by_a_version_without_records_is_rolled_back_only_on_request(both):
+    both.new.write()
+    both.old.settings[REQUIRED] = "1000000"
+    both.refuses("--replace", "State: cutover unverified")
+    both.expect(DONE, "--abort --discard-new-writes")
+    assert both.old.is_writable
+
+
+@pytest.mark.parametrize(
+    "report",
+    [
+        {"state": "failover"},
+        {"reaches_majority": False},
+        {"sentinels": [SentinelReport(id="", address="s2:26379", state="ok", agrees=one) for one in (True, False)]},
+    ],
+)
+def test_the_sentinels_must_agree_on_the_new_master(both, report):
+    both.sentinels["s1"] = report
+    both.refuses("--replace", "no master that the sentinels agree on")
+    assert "fenced" not in both.said
+
+
+def test_a_fence_stays_and_is_explained_while_the_new_sentinels_are_down(both):
+    states.finished(both)
+    both.sentinels["s1"] = None
+    both.refuses("--abort --discard-new-writes", "old:6379 is fenced by a cutover")
+
+
+# ---------------------------------------------------------------- one command at a time
+
+EARLIER, LATER = (SimpleNamespace(id=number, name="trio-sentinel-import") for number in (1, 10**9))
+
+
+@pytest.mark.parametrize("others", [[EARLIER], [LATER], [EARLIER, LATER]])
+def test_a_second_command_is_refused_but_may_check(both, others):
+    both.new.clients += others
+    both.refuses("", f"CLIENT KILL ID {others[0].id}\n")
+    assert (both.took_s == 0) == (EARLIER in others)
+    both.expect(DONE, "--check")
+
+
+def test_the_earlier_of_two_simultaneous_commands_continues(both):
+    both.new.clients.append(LATER)
+    both.after(1, lambda: both.new.clients.remove(LATER))
+    both.expect(DONE)
+
+
+def test_the_lock_is_held_from_reading_the_state_until_the_copy_runs(both):
+    held = []
+
+    def look():
+        held.append(any(one.name == EARLIER.name for one in both.new.clients))
+
+    both.before("old: INFO", look)
+    both.before("REPLICAOF", look, lambda: both.before("old: INFO", look))
+    both.expect(DONE)
+    assert held == [True, True, False]
+
+
+@pytest.mark.parametrize("denied", ["CLIENT ID", "CLIENT LIST"])
+def test_a_user_without_the_client_command_works_without_the_lock(both, denied):
+    both.new.deny(denied)
+    both.expect(DONE)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        "--writers-stopped",
+        "--finish --discard-new-writes",
+        "--check --replace",
+        "--source-cacert ca --source-cert cert",
+        "--source-cert cert --source-key key",
+        "--server-user admin",
+    ],
+)
+def test_options_that_do_not_fit_together_are_refused(both, options):
+    with pytest.raises(SystemExit, match=str(REFUSED)):
+        both.run(options)
