@@ -107,7 +107,8 @@ async def _act(
             assert action in (Action.CONFIRM, Action.WARN) and facts.note is not None
             await target.record(facts.note)  # the cutover may have been killed before it reached the replicas
             with suppress(Unusable):
-                await target.repair(await target.shared_settings())
+                for problem in await target.repair(await target.shared_settings()):
+                    say(problem)  # no warning: the import is finished, even if a server is down by now
             say(describe(facts))
             if action is Action.WARN:
                 warnings.append("Both masters accept writes")

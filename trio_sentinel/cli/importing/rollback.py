@@ -20,8 +20,7 @@ async def abort(
     master: Connection, target: Target, source: Source, facts: Facts, warnings: list[str], *, rolls_back: bool
 ) -> None:
     """Make the old master writable, and the new one independent with whatever data it has. Adds to `warnings`."""
-    imported = facts.note.source if facts.note and not facts.is_own_source else source.address
-    note = Migration.after(facts.note, Stage.ABORTED, imported)
+    note = Migration.after(facts.note, Stage.ABORTED, facts.other_source or source.address)
     if rolls_back or facts.copied is not None or facts.stage not in (None, Stage.ABORTED):
         warnings += await reopen(target, source, facts)  # first, because clients may be waiting
         if facts.copied is not None:
@@ -48,8 +47,8 @@ async def reopen(target: Target, source: Source, facts: Facts) -> list[str]:
     if facts.problem:  # the source may be gone for good, which must not prevent an abort
         cause = facts.problem.splitlines()[0]
         return [f"{cause}\nIf --finish was interrupted, the old servers may still refuse writes. {LIFT}"]
-    if not facts.is_own_source and (own := facts.copied or (facts.note and facts.note.source)):
-        return [f"The import was from {own}, not from {source.address}. Any fence stays. {LIFT}"]
+    if facts.other_source:
+        return [f"The import was from {facts.other_source}, not from {source.address}. Any fence stays. {LIFT}"]
     was_fenced = facts.note is not None and bool(facts.note.fenced)
     if not (facts.is_fenced or was_fenced or facts.stage is Stage.CUTOVER):
         return []

@@ -54,6 +54,11 @@ class Facts:
         return bool(_replication_ids(self.new) & _replication_ids(self.old))
 
     @property
+    def other_source(self) -> Address | str | None:
+        """The server that is or was imported, if the command names an unrelated one."""
+        return None if self.is_own_source else self.copied or (self.note.source if self.note else None)
+
+    @property
     def may_be_only_copy(self) -> bool:
         """Whether the source has no keys, as after a restart without persistence, while imported ones exist."""
         is_emptied = bool(self.old) and not servers.keys_by_database(self.old)

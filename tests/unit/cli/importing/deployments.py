@@ -5,6 +5,7 @@ Connections, DNS and the new sentinels' reports are replaced. ``tests/real/progr
 
 from __future__ import annotations
 
+import re
 import signal
 import socket
 from functools import partial
@@ -63,7 +64,7 @@ class Deployments:
         """Whether a client tries to write to every old server between the packets of the command."""
         self.acknowledged = self.old.write()
         self.other.write()
-        self.pending, self.packet = [], ""
+        self.pending, self.packet, self.delay_s, self.in_flight = [], "", 0, []
 
     # ------------------------------------------------------------ the command
 
@@ -147,6 +148,10 @@ class Deployments:
     def interrupt(self, number=signal.SIGTERM):
         signal.getsignal(number)(number, None)  # a real signal without a handler would end pytest
 
+    def delay(self, seconds):
+        """The packet takes this long. If its sender stops waiting, it arrives after the command has ended."""
+        self.delay_s = seconds
+
     def fail_over(self):
         """The old sentinels promote `old1`. They have not reconfigured the other servers yet."""
         self.olds[1].promote()
@@ -171,6 +176,8 @@ class Deployments:
 
     def settle(self):
         self.clock.jump(1)
+        while self.in_flight:
+            self.in_flight.pop()()
         self._advance()
 
     def _advance(self):
@@ -185,11 +192,11 @@ class Deployments:
     def _find(self, address):
         return self.servers.get(self.dns.get(address.host, address.host)) if address.port == 6379 else None
 
-    async def _connect(self, where, access, _scope):
+    async def _connect(self, where, access, scope):
         server = self._find(where)
         if not (server and server.is_up):
             raise NoAnswer(where, because(Code.REFUSED))
-        return Client(self, server, where, access.timeout_s)
+        return Client(self, server, where, access.timeout_s, scope)
 
     async def _resolve(self, host, port):
         if host not in self.dns:
@@ -219,9 +226,9 @@ class Client(connection.Connection):
 
     ids = count(100)
 
-    def __init__(self, deployments, server, where, timeout_s):
+    def __init__(self, deployments, server, where, timeout_s, scope):
         self.deployments, self.server = deployments, server
-        self.where, self.timeout_s = where, timeout_s
+        self.where, self.timeout_s, self._scope = where, timeout_s, scope
         self.id, self.name, self.is_authenticated = next(self.ids), "", False
         self.used_at, self.heard = trio.current_time(), 0
         server.clients.append(self)
@@ -229,10 +236,21 @@ class Client(connection.Connection):
     async def ask_all(self, questions):
         await trio.lowlevel.checkpoint_if_cancelled()
         await self.deployments.deliver(f"{self.server}: " + "; ".join(map(" ".join, questions)))
+        self.wait_longer()
+        if delay_s := self.deployments.delay_s:
+            self.deployments.delay(0)
+            self.deployments.in_flight.append(lambda: self._execute(questions))
+            await trio.sleep(min(delay_s, self.timeout_s))
+            if delay_s > self.timeout_s:
+                raise NoAnswer(self.where, because(Code.TIMEOUT, seconds=self.timeout_s))
+            self.deployments.in_flight.pop()
         now = trio.current_time()
         if self not in self.server.clients or 0 < int(self.server.settings["timeout"]) < now - self.used_at:
             raise NoAnswer(self.where, CLOSED)
         self.used_at = now
+        return self._execute(questions)
+
+    def _execute(self, questions):
         return [self.server.execute(self, words) for words in questions]
 
     async def hear(self):
@@ -273,6 +291,13 @@ def copying(both):
     both.new.settings |= {"masterauth": "old-secret", "replica-announce-port": "1"}
     both.new.master = both.old.address
     both.settle()
+
+
+def copying_without_record(both):
+    """As version 0.3.0 left it."""
+    copying(both)
+    for server in both.news:
+        server.settings[TITLE] = re.sub(r" migration=\S+", "", server.settings[TITLE])
 
 
 def source_lost(both):

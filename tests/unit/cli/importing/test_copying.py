@@ -107,12 +107,20 @@ def test_missing_modules_are_ignored_on_request_or_once_the_data_has_loaded(both
         both.expect(DONE, options, "Modules are missing: json\n")
 
 
+def test_a_loaded_copy_outweighs_the_estimate_of_its_size(both):
+    both.old.reports["used_memory_dataset"], both.new.reports["maxmemory"] = 2000, 1000
+    both.refuses("", "too low")
+    states.copying(both)
+    both.expect(DONE, "", "too low")
+
+
 def test_the_comparison_prints_the_inventory_without_passwords(both):
     both.old.reports["aof_enabled"] = 1
     both.old.settings |= {"appendfsync": "always", "client-output-buffer-limit": "normal 0 0 0 pubsub 1 2 3"}
     both.new.settings |= {"appendfsync": "everysec", "client-output-buffer-limit": "normal 0 0 0 pubsub 4 5 6"}
     both.old.users += ["user reports on #hashed-secret ~report:* +get", "user former off +get"]
     both.expect(DONE, "--check", "appendfsync: always (old), everysec (new)")
+    assert "reject the old credentials of: reports" in both.said and "incomplete" not in both.said
     assert [line.strip() for line in both.said.splitlines() if " = " in line] == [
         'server_config = ["client-output-buffer-limit pubsub 1 2 3", "appendfsync always"]',
         'users."reports" = "~report:* +get"',
@@ -184,6 +192,23 @@ def test_the_new_password_is_never_sent_to_the_old_master(both, monkeypatch):
     both.old.login = both.new.login
     both.refuses("", "Cannot query the old master")
     both.refuses("--source-user mover", "The user mover needs")
+
+
+def test_the_new_servers_can_have_another_login_than_the_sentinels(both, tmp_path):
+    (tmp_path / "password").write_text("admin-secret")
+    for server in both.news:
+        server.login = ("admin", "admin-secret")
+    both.expect(DONE, f"--check --server-user admin --server-password-file {tmp_path}/password")
+
+
+@pytest.mark.parametrize("source", ["old:0", ":6379", "old:port"])
+def test_a_malformed_address_is_refused(both, source):
+    both.refuses("--abort", "as HOST:PORT", source)
+
+
+def test_an_old_master_that_forks_for_longer_than_the_timeout_is_awaited(both):
+    both.before("REPLICAOF", lambda: both.before("old: INFO", lambda: both.delay(10)))
+    both.expect(DONE)
 
 
 def test_a_master_that_verifies_its_clients_keeps_its_ca(both):

@@ -86,11 +86,13 @@ def test_only_the_same_cache_may_be_above_its_memory_limit(both, old_limit, old_
     [
         ("new2", {"master_link_status": "down"}),
         ("new1", {"master_replid": "earlier"}),
-        ("new", {"aof_enabled": 1, "aof_rewrite_in_progress": 1}),
-        ("new2", {"aof_enabled": 1, "aof_rewrite_scheduled": 1}),
+        ("new", {"aof_rewrite_in_progress": 1}),
+        ("new2", {"aof_rewrite_scheduled": 1}),
     ],
 )
 def test_the_cutover_waits_until_all_replicas_and_files_have_the_data(both, host, reports):
+    for server in both.news:
+        server.reports["aof_enabled"] = 1
     both.servers[host].reports |= reports
     both.new.settings["timeout"] = "3"
     both.after(4, lambda: assert_undone(both), both.servers[host].reports.clear)
@@ -151,6 +153,19 @@ def test_a_denied_fence_needs_stopped_writers(both, denied):
     both.expect(DONE, "--check", "State: copying")
 
 
+def test_a_fence_that_has_vanished_is_noticed_before_any_write(both):
+    both.has_writer = False
+    both.once_fenced(lambda: both.before("new: INFO", lambda: both.old.settings.update({REQUIRED: "1"})))
+    both.expect(REFUSED, "--finish", "pause them first")
+    assert_undone(both)
+
+
+def test_a_fence_that_is_in_flight_at_a_signal_does_not_arrive_after_the_cleanup(both):
+    both.before("old: CONFIG SET", both.interrupt, lambda: both.delay(1))
+    both.expect(INTERRUPTED, "--finish")
+    assert_undone(both)
+
+
 def test_no_fence_is_set_without_a_record_of_it(both):
     both.new.deny("CONFIG SET")
     both.once_fenced(pytest.fail)
@@ -177,16 +192,17 @@ def test_a_stalled_command_leaves_the_fences_to_a_later_cutover(both, stage, sta
     both.once_fenced(both.new.clients.clear, lambda: both.new.settings.update(later))
     both.expect(REFUSED, "--finish", "has taken over" if stay else "accepts writes again")
     assert both.fenced == (both.olds if stay else [])
+    assert later.items() <= both.new.settings.items()
 
 
 def test_a_repeated_cutover_has_a_later_record_and_keeps_the_operators_setting(both):
-    both.old.settings[REQUIRED] = "2"
+    both.old.settings |= {REQUIRED: "2", MAX_LAG: "5"}
     for serial in (2, 3):
         both.before(PROMOTION, both.kill)
         both.expect(KILLED, "--finish")
         assert f"migration={serial},cutover,old:6379,2," in both.new.settings[TITLE]
     both.expect(DONE, "--abort")
-    assert [one.settings[REQUIRED] for one in both.olds] == ["2", "0", "0"]
+    assert [one.settings[REQUIRED] for one in both.olds] == ["2", "0", "0"] and both.old.settings[MAX_LAG] == "5"
 
 
 @pytest.mark.parametrize("step", ["old: CONFIG SET", PROMOTION])
@@ -196,6 +212,7 @@ def test_a_refused_cutover_lifts_the_fences_of_a_killed_one(both, step):
     both.new.reports["unexpected_error_replies"] = 1
     both.expect(REFUSED, "--finish", "has rejected")
     assert_undone(both)
+    assert {one.settings[REQUIRED] for one in both.olds} == {"0"}
 
 
 # ---------------------------------------------------------------- the promotion

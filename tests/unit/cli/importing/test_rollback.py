@@ -56,11 +56,11 @@ def test_a_wrong_login_prevents_an_abort_only_if_there_may_be_a_fence(both, stat
     assert both.new.is_writable == (status == WARNED)
 
 
-@pytest.mark.parametrize("state", [states.empty, states.copying, states.copy_broken])
+@pytest.mark.parametrize("state", [states.empty, states.copying, states.copying_without_record, states.copy_broken])
 def test_the_fence_of_another_deployment_stays(both, state):
     state(both)
     both.other.settings |= FENCE
-    for _ in range(2):
+    for _ in range(2):  # the first run must not record that server as the source
         both.expect(WARNED, ROLLBACK, "CONFIG SET min-replicas-to-write", source="other")
         assert both.other.is_fenced and "must use" not in both.said
 
@@ -88,13 +88,32 @@ def test_the_old_master_is_reopened_before_the_new_one_has_loaded(both):
     both.expect(DONE, "--abort")
 
 
-def test_a_master_that_was_replaced_during_the_copy_gets_its_settings_back(both):
+def test_an_abort_does_not_promote_a_master_that_the_sentinels_have_just_replaced(both):
+    states.copy_broken(both)
+    both.news[1].promote()
+    both.new.master = both.news[1].address
+    both.run("--abort")
+    assert both.writable == [both.old, both.news[1]]
+
+
+@pytest.mark.parametrize(("state", "status"), [(states.copying, WARNED), (states.finished, DONE)])
+def test_finish_restores_a_former_master_and_reports_a_file_that_it_cannot_save(both, state, status):
+    state(both)
+    both.news[1].settings |= {TITLE: "{title} before-import=", "tls-replication": "yes"}
+    both.news[1].errors |= READ_ONLY
+    both.expect(status, "--finish", "new1:6379 could not save its settings")
+    assert both.news[1].settings == both.news[2].settings == both.new.settings
+
+
+@pytest.mark.parametrize("options", ["--abort", "--replace"])
+def test_a_master_that_was_replaced_during_the_copy_gets_its_settings_back(both, options):
     states.copying(both)
     former, both.new = both.news[:2]
     both.new.promote()
     former.master = both.news[2].master = both.new.address
     former.save()
-    both.expect(DONE, "--abort")
+    both.news[2].save()
+    both.expect(DONE, options)
     assert former.is_linked and former.file == both.news[2].file
 
 

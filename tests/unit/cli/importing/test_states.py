@@ -103,6 +103,58 @@ def test_the_source_is_recognised_under_another_name(both, forgotten):
     both.expect(DONE, "--abort --discard-new-writes", "old:6379 accepts writes again")
 
 
+@pytest.mark.parametrize("options", ["", "--finish", "--abort"])
+def test_a_copy_without_a_record_can_be_continued_or_ended(both, options):
+    states.copying_without_record(both)
+    both.expect(DONE, options)
+    assert (both.old.is_writable, both.new.is_writable) == (options != "--finish", options != "")
+
+
+@pytest.mark.parametrize(("options", "status"), [("--finish", REFUSED), ("--abort", DONE)])
+def test_the_fences_of_a_cutover_without_a_record_are_lifted_even_if_the_link_is_down(both, options, status):
+    states.copying_without_record(both)
+    for server in both.olds:
+        server.settings[REQUIRED] = "1000000"
+    both.new.cut_link()
+    both.new.replid = "earlier"
+    both.expect(status, options, "old:6379 accepts writes again")
+    assert not both.fenced
+
+
+@pytest.mark.parametrize(
+    ("state", "source", "says"),
+    [
+        (states.occupied, "old", "It has 1 key, which a copy of old:6379 would erase. The old master has 1 key, and"),
+        (states.copying, "other", "shop has 1 key from old:6379, and other:6379 has an unrelated"),
+        (states.source_lost, "old", "if old:6379 may restart without its data"),
+        (states.copy_broken, "old", "including any that exist nowhere else"),
+        (states.finished, "old", "shop has replaced old:6379. The old master is fenced"),
+        (states.fence_lost, "old", "its writes are not copied"),
+    ],
+)
+def test_the_operator_learns_which_data_is_at_risk(both, state, source, says):
+    both.has_writer = False
+    state(both)
+    both.run("", source)
+    assert says in both.said
+
+
+def test_an_old_master_that_has_become_a_replica_is_not_reported_as_writable(both):
+    states.fence_lost(both)
+    both.old.master = both.other.address
+    both.expect(DONE, "--finish", "is now a replica of other:6379, which may accept writes")
+
+
+@pytest.mark.parametrize("source", ["alias", "other"])
+def test_a_stalled_copy_may_change_its_address_if_that_erases_nothing(both, source):
+    states.copying(both)
+    both.dns["alias"] = "old"
+    both.new.cut_link()
+    if source == "other":
+        both.new.flush()
+    both.expect(DONE, "--check", "State: source moved", source)
+
+
 def test_a_cutover_by_a_version_without_records_is_rolled_back_only_on_request(both):
     both.new.write()
     both.old.settings[REQUIRED] = "1000000"
@@ -116,7 +168,7 @@ def test_a_cutover_by_a_version_without_records_is_rolled_back_only_on_request(b
     [
         {"state": "failover"},
         {"reaches_majority": False},
-        {"sentinels": [SentinelReport(id="", address="s2:26379", state="ok", agrees=one) for one in (True, False)]},
+        {"sentinels": [SentinelReport(id="", address="s2:26379", state="ok", agrees=one) for one in (None, False)]},
     ],
 )
 def test_the_sentinels_must_agree_on_the_new_master(both, report):
