@@ -71,6 +71,7 @@ def server(info=None, settings=None, **profile):
         (server({"used_memory_dataset": "2000"}, maxmemory=0), server(maxmemory=1000), ("maxmemory 0",), True),
         (server(maxmemory=2**30), server(maxmemory=0), ("maxmemory 1024mb",), False),
         (server(maxclients=900, clients=500), server(maxclients=100), ("maxclients 900",), False),
+        (server(modules={"json": 2}), server(modules={"json": 1}), (), False),
         (server(appendonly=True), server(appendonly=False), ("appendonly yes",), False),
     ],
 )

@@ -27,6 +27,13 @@ def test_every_acknowledged_write_moves_and_all_old_servers_are_fenced(both):
     assert both.fenced == both.olds
 
 
+def test_a_new_server_is_not_fenced_even_if_the_old_master_lists_it(both):
+    both.news[2].login, both.news[2].master = both.old.login, both.old.address
+    both.news[2].settings["masterauth"] = "old-secret"
+    both.run("--finish")
+    assert both.fenced == both.olds and not both.news[2].is_fenced
+
+
 def test_the_fence_works_where_the_operator_had_disabled_it(both):
     both.old.settings |= {REQUIRED: "5", MAX_LAG: "0"}
     both.expect(DONE, "--finish")
@@ -136,6 +143,7 @@ def test_a_fault_before_the_promotion_lifts_the_fences(both, fault, cause):
     both.once_fenced(lambda: fault(both))
     both.expect(REFUSED, "--finish", cause)
     assert_undone(both)
+    assert ",copying," in both.news[1].file[TITLE]
 
 
 @pytest.mark.parametrize("reports", [{"role": "slave"}, {"master_replid": "another"}])
@@ -213,6 +221,15 @@ def test_a_refused_cutover_lifts_the_fences_of_a_killed_one(both, step):
     both.expect(REFUSED, "--finish", "has rejected")
     assert_undone(both)
     assert {one.settings[REQUIRED] for one in both.olds} == {"0"}
+
+
+def test_an_undone_cutover_also_reopens_a_replica_that_only_a_killed_one_has_fenced(both):
+    both.before("old: CONFIG SET", both.kill)
+    both.expect(KILLED, "--finish")
+    both.olds[2].deny("INFO")
+    both.once_fenced(both.interrupt)
+    both.expect(INTERRUPTED, "--finish")
+    assert_undone(both)
 
 
 # ---------------------------------------------------------------- the promotion

@@ -42,6 +42,7 @@ def test_an_old_failover_loses_no_write(both):
 def test_a_killed_copy_can_be_repeated(both, state, options):
     for _ in both.at_each_change(state, options, both.kill):
         assert both.new.keys or "finished" not in both.new.settings[TITLE]
+        assert not both.new.keys or both.new.settings["masterauth"] == "new-secret"
         both.expect(DONE, options, "State: copying")
         assert both.writable == [both.old] and not both.fenced
 
@@ -49,6 +50,7 @@ def test_a_killed_copy_can_be_repeated(both, state, options):
 @pytest.mark.parametrize("state", [cutover_interrupted, finished])
 def test_a_killed_rollback_can_be_repeated(both, state):
     for _ in both.at_each_change(state, "--abort --discard-new-writes", both.kill):
+        assert both.old.is_writable or both.fenced == both.olds
         keys = both.new.keys
         both.expect(DONE, "--abort --discard-new-writes")
         assert both.writable == [both.old, both.new] and not both.fenced and keys <= both.new.keys

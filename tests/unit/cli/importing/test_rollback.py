@@ -28,6 +28,7 @@ def test_both_deployments_become_independent_and_keep_their_keys(both, state, op
     both.expect(DONE, options, "All clients must use old:6379")
     assert both.writable == [both.old, both.new] and not both.fenced and keys <= both.new.keys
     assert both.new.settings == both.news[1].settings
+    assert ",aborted,old:6379," in both.new.settings[TITLE]
     both.refuses("", "State: occupied")
 
 

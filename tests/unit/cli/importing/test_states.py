@@ -155,6 +155,15 @@ def test_a_stalled_copy_may_change_its_address_if_that_erases_nothing(both, sour
     both.expect(DONE, "--check", "State: source moved", source)
 
 
+@pytest.mark.parametrize("steps", [["--finish"], ["", "--finish"]])
+def test_a_copy_that_was_begun_by_hand_ends_with_the_new_credentials(both, steps):
+    both.new.master, both.new.settings["masterauth"] = both.old.address, "old-secret"
+    for options in steps:
+        both.expect(DONE, options)
+    both.assert_moved()
+    assert both.new.file["masterauth"] == "new-secret"
+
+
 def test_a_cutover_by_a_version_without_records_is_rolled_back_only_on_request(both):
     both.new.write()
     both.old.settings[REQUIRED] = "1000000"
