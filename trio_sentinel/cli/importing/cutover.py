@@ -33,9 +33,9 @@ _NEXT_STEP: Final = "For the next step, repeat the command with --check instead 
 
 
 async def finish(
-    master: Connection, target: Target, source: Source, facts: Facts, *, writers_stopped: bool
-) -> list[str]:
-    """Stop the writes on the source, and promote the master once it has them all. Returns warnings."""
+    master: Connection, target: Target, source: Source, facts: Facts, warnings: list[str], *, writers_stopped: bool
+) -> None:
+    """Stop the writes on the source, and promote the master once it has them all. Adds to `warnings`."""
     note, expected = facts.note, facts.note.replicas if facts.note else 0
     is_begun = bool(facts.is_fenced) or facts.stage is Stage.CUTOVER
     fenced = source.replicas(facts.old, target.addresses) if is_begun else []
@@ -46,16 +46,14 @@ async def finish(
             _check_data(await wait_copied(target, source, lock=master), facts.old)
             await comparison.report(target, source, ignores_modules=True)  # the data has loaded without them
             shared = await target.shared_settings()
-            replicas, warnings = await old_deployment.verify(source, target.addresses, expected, master)
+            replicas, unfenced = await old_deployment.verify(source, target.addresses, expected, master)
             await wait_reached(master, source, await source.info())  # writes then pause only for the last few
-            if writers_stopped:
-                warnings = []  # they are about fences
-            else:
+            if not writers_stopped:
                 is_begun, fenced = True, [*{*fenced, *replicas}]
                 # A new serial even for a repeated cutover, so that a stalled command sees that it was superseded.
                 note = Migration(note.serial + 1 if note else 1, Stage.CUTOVER, str(source.address), expected)
                 await target.record(note)
-                warnings += await _fence_replicas(source, replicas)
+                unfenced += await _fence_replicas(source, replicas)
             last = await _drain(master, source, replicas, writers_stopped=writers_stopped)
         except BaseException as error:
             outcome = await _undo(target, source, fenced, note) if is_begun else []
@@ -67,6 +65,7 @@ async def finish(
             for line in outcome:
                 alert(line)
             raise
+        warnings += [] if writers_stopped else unfenced
         with trio.CancelScope(shield=True):
             process = "" if writers_stopped else last.get("run_id", "")
             finished = Migration.after(note, Stage.FINISHED, source.address, fenced=process)
@@ -81,7 +80,7 @@ async def finish(
     else:
         say(f"The import is finished: {target.name} has every write of {source.address}. Move the clients now.")
         say(f"{source.address} refuses writes until it restarts. Shut it down, after its sentinels.")
-    return [*warnings, *await target.repair(shared)]
+    warnings += await target.repair(shared)
 
 
 def _check_data(infos: Mapping[Address, Fields], old: Fields) -> None:

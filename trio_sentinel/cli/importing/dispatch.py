@@ -100,7 +100,7 @@ async def _act(
                 master, target, source, facts, action, warnings, ignores_modules=request.ignores_modules
             )
         case Action.CUT_OVER:
-            warnings += await cutover.finish(master, target, source, facts, writers_stopped=request.writers_stopped)
+            await cutover.finish(master, target, source, facts, warnings, writers_stopped=request.writers_stopped)
         case Action.ABORT | Action.ROLLBACK:
             await rollback.abort(master, target, source, facts, warnings, rolls_back=action is Action.ROLLBACK)
         case _:

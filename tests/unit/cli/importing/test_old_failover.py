@@ -97,3 +97,9 @@ def test_a_replica_without_the_fence_is_reported(both, fault):
     both.expect(WARNED, "--finish", "would accept writes after a failover")
     both.assert_moved()
     assert both.fenced == both.olds[:2]
+
+
+def test_a_replica_without_the_fence_is_also_reported_after_a_signal_during_the_promotion(both):
+    both.olds[2].deny("CONFIG SET")
+    both.before("REPLICAOF NO ONE", both.interrupt)
+    both.expect(INTERRUPTED, "--finish", "old2:6379 would accept writes after a failover")
