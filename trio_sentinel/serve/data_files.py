@@ -182,16 +182,19 @@ def _tail(path: Path) -> bytes:
 
 def note_start(conf: ServerConf) -> None:
     """The server is about to start."""
-    with suppress(OSError):
-        _clean_file(conf).unlink()
-        sync(_clean_file(conf).parent)  # a power failure must not bring it back
+    _withdraw(_clean_file(conf))
     if conf.appendonly:
-        with suppress(OSError):
-            _stop_file(conf).unlink()
+        _withdraw(_stop_file(conf))
     elif _has_aof(conf):  # the last run may have been killed before `note_stop`
         stop = _read_stop(conf)
         is_current = stop is not None and stop.aof in ("", _aof_identity(conf))
         _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
+
+
+def _withdraw(record: Path) -> None:
+    with suppress(OSError):
+        record.unlink()
+        sync(record.parent)  # a power failure must not bring it back
 
 
 def note_stop(conf: ServerConf, *, is_clean: bool = False, is_in_sync: bool = False, is_master: bool = False) -> None:
@@ -380,6 +383,7 @@ def make_aside(conf: ServerConf, paths: Sequence[Path]) -> Path | None:
     for path in paths:
         (aside / name_of(conf, path)).parent.mkdir(exist_ok=True)
     sync(aside)
+    sync(aside.parent)
     return aside
 
 
@@ -387,7 +391,8 @@ def move_aside(conf: ServerConf, paths: Sequence[Path], aside: Path) -> None:
     """Move files to the directory from `make_aside`, durably. Raises OSError."""
     for record in (checkpoints_file(conf), flushed_file(conf), *carried_files(conf)):
         record.unlink(missing_ok=True)  # the next files get the same names
-    for path in paths:
+    # The manifest goes first. Otherwise a crash would leave it to name files that are gone.
+    for path in sorted(paths, key=lambda path: path != _manifest(conf)):
         target = aside / name_of(conf, path)
         target.parent.mkdir(parents=True, exist_ok=True)  # it may have been deleted after a crash
         path.rename(target)

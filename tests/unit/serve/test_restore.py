@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -49,7 +50,7 @@ def data_in(directory: Path) -> dict[str, bytes]:
     }
 
 
-def restore_until(conf: ServerConf, step: int, error: Exception) -> bool:
+def fail_at(step: int, error: Exception, action: Callable[[ServerConf], object], conf: ServerConf) -> bool:
     """Let the file operation with this number fail. Returns whether there was one."""
     calls = count()
 
@@ -64,7 +65,7 @@ def restore_until(conf: ServerConf, step: int, error: Exception) -> bool:
     with pytest.MonkeyPatch.context() as patch, suppress(Killed, StartupError):
         for name in ("rename", "replace", "unlink", "mkdir", "rmdir", "truncate", "fsync"):
             patch.setattr(os, name, failing(getattr(os, name)))
-        restore(conf)
+        action(conf)
     return next(calls) > step
 
 
@@ -78,7 +79,7 @@ def test_a_failure_at_any_step_leaves_all_previous_data_or_the_whole_backup(
     for step in count():
         conf = stopped_master(directory := tmp_path / str(step), appendonly)
         previous = data_in(directory)
-        if not restore_until(conf, step, error):
+        if not fail_at(step, error, restore, conf):
             break
         restore(conf, OTHER)  # a refusal must not leave half of it either
         prepare(conf)
@@ -134,3 +135,35 @@ def test_a_durable_master_continues_only_if_no_election_can_have_replaced_it() -
     assert not is_master(paused, vote, evolve(vote, leader_epoch=1))
     assert not is_master(evolve(paused, failing_over=True), vote, vote)
     assert not is_master(evolve(paused, paused=False), vote, vote)
+
+
+@pytest.mark.parametrize("changes", [{"replicas": ()}, {"is_stock": True}], ids=str)
+def test_no_pause_is_required_where_none_is_needed_or_possible(tmp_path: Path, changes: dict) -> None:
+    standing = evolve(PAUSED, paused=False, **changes)
+    assert restore(conf := stopped_master(tmp_path), standing, standing) is None and files.is_installed(conf)
+
+
+def test_the_copy_that_the_trial_load_has_moved_is_installed(tmp_path: Path) -> None:
+    files.claim(conf := stopped_master(tmp_path))
+    moved = Path(conf.aof_dir, "appendonly.aof.restoring")
+    (manifest := Path(f"{moved}.manifest")).touch()
+    files.stage(conf)
+    assert not manifest.exists(), "the trial would load the files of an earlier one"
+    (tmp_path / moved.name).rename(moved)
+    manifest.touch()
+    files.commit(conf)
+    files.install(conf)
+    assert Path(conf.aof_file).read_bytes() == BACKUP and not [*tmp_path.rglob("*.restoring*")]
+
+
+def test_a_backup_is_restored_on_an_empty_disk(tmp_path: Path) -> None:
+    (tmp_path / "restore.rdb").write_bytes(BACKUP)
+    restore(conf_in(tmp_path))
+    assert {path.name for path in tmp_path.iterdir()} == {"dump.rdb", "appendonly.aof", "force-master.signal"}
+
+
+def test_no_server_starts_from_a_half_installed_backup(tmp_path: Path) -> None:
+    conf = stopped_master(tmp_path)
+    Path(conf.aof_file).mkdir()
+    with pytest.raises(StartupError, match="start again to complete the restore"):
+        restore(conf)
