@@ -21,7 +21,7 @@ from trio_sentinel.serve.data_files import note_stop, saved_data
 from trio_sentinel.serve.prepare import prepare_files
 from trio_sentinel.serve.restore.steps import Restore
 from trio_sentinel.serve.rules import Standing
-from trio_sentinel.serve.saved import Saved
+from trio_sentinel.serve.saved import Saved, facts_of
 from trio_sentinel.serve.server_conf import ServerConf
 
 CHECKSUM = bytes(8)
@@ -229,3 +229,84 @@ def test_a_dump_is_stale_only_while_the_append_only_file_is_known_to_be_newer(co
     assert data_files.is_dump_stale(without), "it has crashed before its first dump"
     Path(conf.dump).write_bytes(dump(-1800))
     assert not data_files.is_dump_stale(without), "the clock was set back"
+
+
+def test_a_dump_from_the_second_of_the_last_write_may_lack_it(conf: ServerConf) -> None:
+    without = evolve(conf, appendonly=False)
+    Path(conf.dump).write_bytes(data := dump(-60))
+    dumped_at = int(facts_of(data)["ctime"])
+    write_aof(conf)
+    note_stop(conf)
+    os.utime(Path(conf.aof_dir, "appendonly.aof.1.base.rdb"), (0, 0))
+    for later_s in (-1, 0, 1):
+        os.utime(Path(conf.aof_dir, "appendonly.aof.1.incr.aof"), (0, dumped_at + later_s))
+        assert data_files.is_dump_stale(without) is (later_s >= 0)
+        assert data_files.ignores_newer_aof(without) is (later_s > 0)
+    assert not data_files.is_dump_stale(conf) and not data_files.ignores_newer_aof(conf)
+
+
+def test_a_dump_without_keys_never_replaces_an_append_only_file(conf: ServerConf) -> None:
+    write_aof(conf)
+    prepare(evolve(conf, appendonly=False))
+    Path(conf.dump).write_bytes(EMPTY)
+    assert saved_data(conf) == Saved(is_log=True)
+
+
+def test_an_append_only_file_stays_outdated_through_several_runs_without_it(conf: ServerConf) -> None:
+    without = evolve(conf, appendonly=False)
+    write_aof(conf)
+    prepare(without)
+    Path(conf.dump).write_bytes(dump(-60))
+    note_stop(without, is_clean=True)
+    prepare(without)
+    assert not saved_data(conf).is_log
+
+
+def test_a_stop_by_0_2_0_voids_the_record_of_an_earlier_one(conf: ServerConf) -> None:
+    write_aof(conf)
+    prepare(evolve(conf, appendonly=False))
+    Path(conf.dump).write_bytes(dump(-60))
+    Path(f"{conf.aof_file}.stopped").write_text(f"{int(time.time()) - 120}\n")
+    assert saved_data(conf).is_log
+
+
+def test_a_crash_is_no_stop_in_sync_and_a_later_write_ends_one(conf: ServerConf) -> None:
+    write_aof(conf)
+    note_stop(conf, is_in_sync=True, is_master=True)
+    assert not data_files.was_stop_in_sync(conf) and not data_files.was_stop_as_master(conf)
+    note_stop(conf, is_clean=True, is_in_sync=True)
+    write_aof(conf, b"more writes than before")
+    assert not data_files.was_stop_in_sync(conf)
+
+
+@pytest.mark.parametrize(("content", "later_ns"), [(b"*3 SET a 2", 10**9), (b"cut", 0)], ids=["same size", "same time"])
+def test_any_change_of_the_file_ends_a_clean_stop(conf: ServerConf, content: bytes, later_ns: int) -> None:
+    write_aof(conf)
+    note_stop(conf, is_clean=True, is_master=True)
+    path = Path(conf.aof_dir, "appendonly.aof.1.incr.aof")
+    written_ns = path.stat().st_mtime_ns
+    assert not data_files.was_stop_clean(evolve(conf, appendonly=False)), "the dump will be loaded"
+    path.write_bytes(content)
+    os.utime(path, ns=(0, written_ns + later_ns))
+    assert not data_files.was_stop_clean(conf) and not data_files.was_stop_as_master(conf)
+
+
+def test_no_record_of_the_previous_files_describes_a_backup(conf: ServerConf, tmp_path: Path) -> None:
+    write_aof(conf)
+    note_stop(conf)
+    records = [data_files.checkpoints_file(conf), data_files.flushed_file(conf), *data_files.carried_files(conf)]
+    for path in records:
+        path.touch()
+    (tmp_path / "restore.rdb").write_bytes(dump())
+    restore(conf)
+    assert not any(path.exists() for path in records) and not data_files.was_stop_noted(conf)
+
+
+def test_a_converted_dump_is_a_writable_copy_with_the_same_owner(conf: ServerConf) -> None:
+    (source := Path(conf.dump)).write_bytes(dump())
+    source.chmod(0o440)
+    if os.geteuid() == 0:
+        os.chown(source, 1234, 5678)
+    prepare(conf)
+    old, new = source.stat(), Path(conf.aof_file).stat()
+    assert (new.st_uid, new.st_gid, new.st_mode & 0o7777, new.st_nlink) == (old.st_uid, old.st_gid, 0o640, 1)

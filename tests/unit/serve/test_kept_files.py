@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -12,8 +14,9 @@ from attrs import evolve
 
 from tests.unit.serve.fakes import OTHER, FakeSentinels
 from tests.unit.serve.test_aof_tail import WRITE, files
+from tests.unit.serve.test_data_files import dump
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.adapters.salvage_dir import Salvaged, salvages_in
+from trio_sentinel.adapters.salvage_dir import Draft, Salvaged, SalvageDirectory, salvages_in
 from trio_sentinel.cli.salvage import salvage
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.serve import checkpoints, divergence
@@ -178,7 +181,7 @@ def test_commands_inside_a_value_do_not_begin_a_tail() -> None:
 def test_a_server_that_fails_at_every_start_gets_one_salvage(server: Server) -> None:
     server.write(BULK * 2000)
     assert [len(server.start(UNRELATED)) for _ in range(3)] == [1, 1, 1]
-    os.utime(data_paths(server.conf)[-1], (0, time.time() + 1))
+    os.utime(log_paths(server.conf)[-1], (0, time.time() + 1))
     assert len(server.start(UNRELATED)) == 2
 
 
@@ -240,3 +243,38 @@ def test_what_may_have_come_from_the_new_master_is_not_certainly_lost(
     (one,) = server.start(master | {"master_repl_offset": str(server.offset)})
     assert one.record.is_precaution and salvage([str(one.path), "--pipe", "--overlap", "skip"]) == 0
     assert b"both" not in capsysbinary.readouterr().out
+
+
+def test_kept_files_are_complete_and_do_not_change_with_the_log(large: Server) -> None:
+    large.write(LOST)
+    before = {path.name: path.read_bytes() for path in data_paths(large.conf)}
+    (one,) = large.start(UNRELATED | {"db0": "keys=0"})
+    large.write(WRITE)
+    assert {path.name: path.read_bytes() for path in one.path.glob("*/*")} == before
+    assert str(one.path) in large.log[0]
+
+
+def test_each_dump_is_kept_with_its_position(server: Server, tmp_path: Path) -> None:
+    server.conf = evolve(server.conf, appendonly=False, dump=str(tmp_path / "dump.rdb"), announced_host="one")
+    assert server.start(UNRELATED) == [] and not server.log, "there is no data"
+    Path(server.conf.dump).write_bytes(data := dump())
+    (one,) = server.start(UNRELATED)
+    assert (one.record.server, one.record.replid, one.record.offset) == ("one:6379", "7" * 40, 101)
+    assert [path.read_bytes() for path in one.path.rglob("dump.rdb")] == [data]
+
+
+def test_a_salvage_leaves_half_of_the_free_space_for_the_resynchronisation(server: Server, monkeypatch) -> None:
+    monkeypatch.setattr(SalvageDirectory, "free_bytes", lambda _: 2 * len(LOST))
+    server.write(BULK + LOST)
+    assert [one.size for one in server.start(UNRELATED | {"db0": "keys=0"})] == [len(LOST)]
+
+
+def test_an_empty_tail_is_not_passed_off_as_a_salvage(server: Server) -> None:
+    log_paths(server.conf)[-1].write_bytes(b"")
+    assert server.start(UNRELATED) == [] and server.log[0].startswith("Cannot salvage")
+
+
+def test_a_copy_that_fails_leaves_nothing_behind(server: Server, monkeypatch) -> None:
+    monkeypatch.setattr(Draft, "write", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
+    server.start(UNRELATED)
+    assert not [*server.kept.iterdir()] and server.log[0].endswith("Input/output error")

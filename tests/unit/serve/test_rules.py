@@ -6,8 +6,13 @@ import pytest
 from attrs import evolve
 
 from trio_sentinel.model.records.ledger import Point
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import (
+    MAJORITY_S,
+    SLACK_S,
+    AwaitMajority,
+    AwaitReplica,
     Lead,
     Replica,
     Standing,
@@ -18,6 +23,7 @@ from trio_sentinel.serve.rules import (
     master_has,
     may_force,
     next_step,
+    relief_awaited,
     replica_of_info,
     replica_of_sentinel,
     standing_of,
@@ -221,3 +227,127 @@ def test_the_offset_that_a_sentinel_saw_shows_that_a_replica_has_more() -> None:
     unasked = Replica(address=OTHER, answers=False, unlinked_s=2, reported_offset=100)
     assert lead(unasked, Saved(history="h", offset=99), paused=True) is Lead.CERTAIN
     assert lead(unasked, Saved(history="h", offset=100), paused=True) is Lead.POSSIBLE
+
+
+LOG, NOTHING, FLUSHED = Saved(is_log=True), Saved(any=False), Saved(any=False, history="h", offset=100)
+UNASKED = Replica(address=OTHER, answers=False, reported_offset=100)
+LEADS = {
+    "a log, and a replica that loads": (evolve(STARTED, loading=True, full_sync=True), LOG, Lead.NONE),
+    "a log, and a replica that stopped too": (evolve(AWAY, away_s=2.0), LOG, Lead.NONE),
+    "unlinked just within the slack": (evolve(FOLLOWED, unlinked_s=2 + SLACK_S), LOG, Lead.POSSIBLE),
+    "unlinked before that": (evolve(FOLLOWED, unlinked_s=3 + SLACK_S), LOG, Lead.NONE),
+    "away just within the slack": (evolve(AWAY, away_s=2 + SLACK_S), DUMP, Lead.POSSIBLE),
+    "the best priority": (evolve(FOLLOWED, priority=1), DUMP, Lead.CERTAIN),
+    "an offset from another time": (UNASKED, Saved(history="h", offset=99), Lead.NONE),
+    "an offset, and a dump without one": (evolve(UNASKED, linked=True), DUMP, Lead.POSSIBLE),
+    "flushed, but another lineage": (evolve(STARTED, point=Point("other", 1)), FLUSHED, Lead.CERTAIN),
+    "flushed, but it is loading": (evolve(STARTED, loading=True), FLUSHED, Lead.CERTAIN),
+    "flushed, but it was promoted": (evolve(STARTED, is_master=True), FLUSHED, Lead.CERTAIN),
+    "neither has a lineage": (evolve(STARTED, point=Point("", 0)), NOTHING, Lead.CERTAIN),
+    "reported as wiped, but it has keys": (evolve(STARTED, wiped=True), NOTHING, Lead.CERTAIN),
+    "both empty, and in sync": (evolve(FOLLOWED, has_keys=False), NOTHING, Lead.POSSIBLE),
+    "both empty, and it was promoted": (evolve(STARTED, has_keys=False, is_master=True), NOTHING, Lead.POSSIBLE),
+}
+
+
+@pytest.mark.parametrize(("replica", "saved", "expected"), LEADS.values(), ids=LEADS)
+def test_the_edges_of_a_lead(replica: Replica, saved: Saved, expected: Lead) -> None:
+    assert lead(replica, saved) is expected
+
+
+def test_an_empty_master_does_not_wait_for_an_empty_replica_during_a_pause() -> None:
+    assert not lead(evolve(FOLLOWED, has_keys=False), NOTHING, paused=True)
+
+
+def step(standing: Standing | Address, **changes: object) -> Start | AwaitMajority | AwaitReplica:
+    """For a server with a dump, which began to wait at 1000 s."""
+    usual = {"votes": [Vote(master=MASTER)], "now_s": 1000, "since_s": 1000, "timeout_s": 60}
+    return next_step(standing, DUMP, **usual | changes)
+
+
+def test_the_time_limit_does_not_run_while_any_replica_certainly_has_more() -> None:
+    possible, certain = evolve(STARTED, loading=True), evolve(STARTED, loading=True, full_sync=True, has_keys=False)
+    found = step(Standing(address=MASTER, replicas=(possible, certain)), now_s=5000, timeout_s=0)
+    assert found == AwaitReplica(replica=certain, lead=Lead.CERTAIN, since_s=5000, requests_failover=False)
+
+
+def test_a_master_waits_the_whole_time_if_one_replica_can_finish_loading() -> None:
+    quick, slow = (evolve(STARTED, loading=True, loading_left_s=left_s) for left_s in (0, 600))
+    standing = Standing(address=MASTER, replicas=(evolve(AWAY, away_s=1.0), slow, quick))
+    assert [type(step(standing, now_s=now_s)) for now_s in (1059, 1060)] == [AwaitReplica, Start]
+
+
+def test_the_signal_file_makes_no_second_master() -> None:
+    assert step(MASTER, forced=True) == Start(master=MASTER)
+
+
+def test_only_durable_mode_starts_without_a_majority_and_only_detached() -> None:
+    standing, votes = Standing(address=MASTER), [Vote(master=MASTER, sentinels=3, durable=True), Vote(master=OTHER)]
+    assert step(standing, votes=votes, now_s=999 + MAJORITY_S) == AwaitMajority(agreeing=1, needed=2, since_s=1000)
+    assert step(standing, votes=votes, now_s=1000 + MAJORITY_S) == Start(master=detach_address.UNASSIGNED)
+    assert isinstance(step(standing, votes=[], now_s=5000), AwaitMajority)
+
+
+def test_an_election_detaches_a_replica_only_in_durable_mode_and_until_it_is_announced() -> None:
+    voted = Vote(master=MASTER, leader_epoch=2, durable=True)
+    assert step(MASTER, votes=[evolve(voted, durable=False)]) == Start(master=MASTER)
+    assert step(MASTER, votes=[voted, evolve(voted, config_epoch=2)]) == Start(master=MASTER)
+
+
+def test_the_first_durable_master_needs_no_election() -> None:
+    assert step(Standing(address=MASTER, durable=1)) == Start(master=None)
+
+
+@pytest.mark.parametrize("replica", [evolve(FOLLOWED, loading=True), evolve(STARTED, has_keys=False)])
+def test_no_failover_is_forced_to_a_replica_without_its_data(replica: Replica) -> None:
+    assert not may_force(Standing(address=MASTER, replicas=(replica,)), [replica])
+
+
+LINKED = evolve(STARTED, linked=True)
+
+
+@pytest.mark.parametrize(
+    ("confirmations", "others", "awaited"),
+    [
+        (1, [STARTED], 1),
+        (1, [evolve(FOLLOWED, loading=True), evolve(FOLLOWED, full_sync=True)], 2),
+        (1, [FOLLOWED, AWAY, evolve(STARTED, is_master=True)], 0),
+        (1, [LINKED, STARTED], 0),
+        (1, [evolve(LINKED, drained=True), STARTED], 1),
+        (2, [LINKED, STARTED], 1),
+        (2, [STARTED], 0),
+    ],
+)
+def test_a_stopping_replica_waits_for_those_that_complete_w(confirmations: int, others: list, awaited: int) -> None:
+    me = evolve(LINKED, address=Address("10.0.0.3", 6379))
+    standing = Standing(address=MASTER, durable=confirmations, replicas=(me, *others))
+    assert relief_awaited(standing, [me.address]) == [OTHER] * awaited
+
+
+@pytest.mark.parametrize(
+    ("info", "changes"),
+    [
+        ({"role": "master"}, {"is_master": True}),
+        ({"loading": "1"}, {"loading": True}),
+        ({"master_sync_in_progress": "1"}, {"full_sync": True}),
+        ({"master_link_down_since_seconds": "0"}, {"unlinked_s": 0}),
+        ({"master_link_down_since_seconds": "51"}, {"unlinked_s": 51}),
+        ({"master_replid2": "g", "second_repl_offset": "1"}, {"replid2": ("g", 1)}),
+    ],
+)
+def test_each_field_of_info_is_read(info: dict[str, str], changes: dict) -> None:
+    assert replica_of_info(OTHER, INFO | info) == evolve(replica_of_info(OTHER, INFO), **changes)
+
+
+@pytest.mark.parametrize(
+    ("flags", "status", "down_ms", "expected"),
+    [
+        ("slave", "ok", "0", evolve(UNASKED, linked=True)),
+        ("slave", "err", "0", UNASKED),
+        ("slave,disconnected", "ok", "0", evolve(UNASKED, away_s=0)),
+        ("slave,s_down", "err", "1000", evolve(UNASKED, away_s=0)),
+    ],
+)
+def test_a_link_counts_only_while_the_sentinel_reaches_the_replica(flags, status, down_ms, expected: Replica) -> None:
+    fields = {"ip": OTHER.host, "port": "6379", "flags": flags, "slave-repl-offset": "100"}
+    assert replica_of_sentinel(fields | {"master-link-status": status, "master-link-down-time": down_ms}) == expected

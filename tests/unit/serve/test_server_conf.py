@@ -97,6 +97,20 @@ def test_the_server_may_stand_behind_another_program() -> None:
     assert conf.port == 7000
 
 
+@pytest.mark.parametrize(
+    "line", ["appendonly no", "appendfsync everysec", "no-appendfsync-on-rewrite yes", "repl-diskless-sync no"]
+)
+def test_a_server_flushes_only_with_all_the_settings(line: str) -> None:
+    both = "appendonly yes\nappendfsync ALWAYS"
+    assert conf_of(both).flushes
+    assert not any(conf_of(text).flushes for text in (f"{both}\n{line}", *both.splitlines()))
+
+
+def test_whether_a_server_saves_dumps() -> None:
+    assert [conf_of(text).saves_dumps for text in ("", "save 60 1", 'save ""')] == [True, True, False]
+    assert conf_of("shutdown-on-sigterm NOSAVE now").skips_last_dump and not conf_of("").skips_last_dump
+
+
 def test_data_files() -> None:
     conf = conf_of("dir /data\ndbfilename one.rdb")
     assert (conf.dump, conf.appendonly) == ("/data/one.rdb", False)

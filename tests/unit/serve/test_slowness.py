@@ -23,7 +23,7 @@ from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.settings import Salvage
-from trio_sentinel.serve import aof_tail
+from trio_sentinel.serve import aof_tail, divergence, salvage
 from trio_sentinel.serve.handover import hand_over
 from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.salvage import keep_files
@@ -221,3 +221,20 @@ async def test_a_salvage_that_only_waits_for_its_fsync_is_kept(
     disk.may_go_on.set()
     await trio.to_thread.run_sync(committed.wait, 60)
     assert len(salvage_dir.salvages_in(kept)) == 1
+
+
+@pytest.mark.parametrize("step", ["divergence_of", "chunks_from"])
+async def test_no_salvage_is_made_of_files_that_the_server_already_uses(
+    tmp_path: Path, disk: Disk, mock_clock: MockClock, monkeypatch: pytest.MonkeyPatch, step: str
+) -> None:
+    conf, kept, sentinels = files(tmp_path, WRITE), tmp_path / "salvage", FakeSentinels()
+    unblocked, threads = getattr(salvage, step), trio.to_thread.current_default_thread_limiter()
+    monkeypatch.setattr(divergence, "PRECAUTION_BYTES", len(WRITE))
+    monkeypatch.setattr(salvage, step, lambda *arguments: disk.block() or unblocked(*arguments))
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(keep_files, sentinels, OTHER, conf, Salvage(dir=str(kept)), sentinels.write)
+        await disk.take(mock_clock, 600)
+    disk.may_go_on.set()
+    threads.total_tokens = 1
+    async with threads:  # waits for the abandoned thread
+        assert "timed out" in sentinels.log[0] and not [*kept.iterdir()]

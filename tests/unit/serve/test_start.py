@@ -7,6 +7,7 @@ import trio
 from attrs import evolve
 from trio.testing import MockClock
 
+from tests.unit.serve.deployment import Deployment
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
@@ -61,7 +62,7 @@ async def test_where_no_replica_is_known_to_have_more_the_master_goes_on_in_time
 async def test_a_master_with_less_than_a_replica_waits_for_an_operator(autojump_clock, tmp_path) -> None:
     conf = evolve(CONF, dump=str(tmp_path / "dump.rdb"))
     sentinels = FakeSentinels(now=Standing(address=ME, paused=True, replicas=(FOLLOWER,)))
-    with trio.move_on_after(3600) as waiting:
+    with trio.move_on_after(200) as waiting:
         await found(sentinels, 60, conf)
     assert waiting.cancelled_caught
     (line,) = sentinels.log
@@ -163,3 +164,34 @@ async def test_in_durable_mode_a_stale_sentinel_assigns_no_role(autojump_clock: 
     assert len(sentinels.log) == 1
     assert f"1 of the required 2 report {stale}" in sentinels.log[0]
     assert not sentinels.orders
+
+
+async def test_an_empty_master_waits_for_a_replica_that_any_sentinel_knows(
+    deployment: Deployment, autojump_clock
+) -> None:
+    deployment.sentinels[2].replicas = {THIRD: "s_down,slave"}
+    with trio.move_on_after(3) as waiting:
+        await find_master(deployment.client(), CONF, 1, deployment.write, starting=True)
+    assert waiting.cancelled_caught and not deployment.requests("FAILOVER")
+    assert f"trio-sentinel forget mymaster {THIRD}" in deployment.log[0]
+
+
+@pytest.mark.parametrize("standing", [None, Standing(address=OTHER)], ids=["no answer", "replaced meanwhile"])
+async def test_a_master_does_not_start_without_a_report_on_itself(autojump_clock, standing: Standing | None) -> None:
+    with trio.move_on_after(100) as waiting:
+        await found(FakeSentinels(now=standing))
+    assert waiting.cancelled_caught
+
+
+async def test_a_refused_failover_is_requested_again(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(obey=lambda _: "NOGOODSLAVE none")
+    with trio.move_on_after(10):
+        await found(sentinels)
+    assert len(sentinels.orders) > 1 and "NOGOODSLAVE" in sentinels.log[-1]
+
+
+@pytest.mark.parametrize(("epoch", "has_data", "warns"), [(1, False, True), (0, False, False), (1, True, False)])
+async def test_an_empty_master_after_a_failover_is_reported(tmp_path, epoch: int, has_data: bool, warns: bool) -> None:
+    sentinels = FakeSentinels(now=Standing(address=ME, config_epoch=epoch))
+    await find_master(sentinels, with_dump(tmp_path) if has_data else CONF, 60, sentinels.write, starting=True)
+    assert bool(sentinels.log) is warns
