@@ -160,8 +160,9 @@ class _Finder:
         elif isinstance(node, ast.expr):
             yield from self._expression(node, place)
         elif not isinstance(node, ast.pattern):
+            is_clause = isinstance(node, ast.match_case | ast.withitem)
             for child in _children(node):
-                yield from self._any(child, _at(place, child) if isinstance(node, ast.match_case) else place)
+                yield from self._any(child, _at(place, child) if is_clause else place)
 
     def _expression(self, node: ast.expr, place: Place) -> Iterator[Mutant]:
         match node:

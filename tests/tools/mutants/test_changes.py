@@ -93,6 +93,10 @@ def test_a_place_names_its_function_and_what_is_evaluated_at_import() -> None:
     assert places[6].code == ("A.f", 4) and places[6].function == "A.f"
 
 
+def test_a_change_in_a_with_statement_is_tried_with_the_tests_of_its_line() -> None:
+    assert {one.place.lines for one in mutants("a.py", b"def f(a):\n    with a(1):\n        pass\n")} == {(2, 2)}
+
+
 def test_a_key_survives_lines_that_are_added_above() -> None:
     source = b"def f(a):\n    return a > 1\n"
     moved = b"import b\n\n\n" + source
