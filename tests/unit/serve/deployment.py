@@ -21,7 +21,7 @@ from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport
 from trio_sentinel.serve.sentinels import Sentinels
 from trio_sentinel.wire import documents, resp
 
-ACCESS = Access(timeout_s=2)
+ACCESS, SENTINEL_ACCESS = Access(timeout_s=2), Access(timeout_s=2, password="secret")
 SENTINELS = [Address(f"sentinel-{number}", 26379) for number in range(3)]
 MASTER_INFO = {
     "role": "master",
@@ -121,6 +121,7 @@ class Sentinel(Node):
     leader_epoch: int = 0
 
     def answer(self, words: list[str]) -> Any:
+        assert words[0] != "HELLO" or words[-1] == SENTINEL_ACCESS.password
         match words[1:]:
             case ["MYID"]:
                 return self.id
@@ -190,7 +191,7 @@ class Deployment:
     def client(self, *given: Address) -> Sentinels:
         """The sentinels as `serve` sees them if it is `given` these addresses, or else all."""
         self.join(view := Known(settings_of("mymaster", given or SENTINELS, user=None, password=None)))
-        return Sentinels(view, ACCESS, ACCESS, CONF.here)
+        return Sentinels(view, SENTINEL_ACCESS, ACCESS, CONF.here)
 
     def requests(self, subcommand: str) -> list[str]:
         """The commands of this kind that any sentinel has accepted."""

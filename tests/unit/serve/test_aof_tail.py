@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import tracemalloc
 from pathlib import Path
 
@@ -10,8 +11,8 @@ import pytest
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.values import FileEnd, Position
-from trio_sentinel.serve import aof_tail
-from trio_sentinel.serve.aof_tail import MAX_UNMARKED_BYTES, Tail, position_note, read_tail
+from trio_sentinel.serve import aof_tail, data_files
+from trio_sentinel.serve.aof_tail import Tail, position_note, read_tail
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.replication_stream import encoded
@@ -66,6 +67,11 @@ def test_a_marker_inside_a_value_is_a_client_write(tmp_path: Path, rest: bytes) 
         [bytes(4096)],
         [WRITE[:-4] + bytes(4096)],
         [b"*0\r\n"],
+        [b"\0"],
+        [b"*x"],
+        [b"#TS" + bytes(aof_tail.MAX_WORD - 3) + WRITE],
+        [WRITE.replace(b"*", b"$")],
+        [WRITE.replace(b"\r", b"\0", 1)],
         [b"*1\r\n$-1\r\n"],
         [b"*1\r\n$1\r\nabc" + WRITE],
         [b"*" + b"9" * 5000],
@@ -94,11 +100,41 @@ def test_nothing_is_reported_with_a_damaged_manifest(tmp_path: Path, manifest: b
     assert read_tail(conf) is None
 
 
-def test_without_a_marker_the_writes_after_the_base_file_count_up_to_a_limit(tmp_path: Path) -> None:
+@pytest.mark.parametrize("damage", ["a missing file", "a cut line", "too long"])
+def test_a_part_of_the_files_is_not_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, damage: str) -> None:
+    conf, manifest = files(tmp_path, WRITE, marked(FIRST), WRITE), tmp_path / "a.aof.manifest"
+    last_line_at = manifest.read_bytes().rindex(b"file")
+    if damage == "a missing file":
+        (tmp_path / "a.aof.9.incr.aof").unlink()
+    elif damage == "a cut line":
+        os.truncate(manifest, last_line_at - 1)
+    else:
+        monkeypatch.setattr(data_files, "MAX_MANIFEST_BYTES", last_line_at)
+    assert read_tail(conf) is None
+
+
+def test_without_a_marker_the_writes_after_the_base_file_count_up_to_a_limit(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(aof_tail, "MAX_UNMARKED_BYTES", 3 * len(WRITE))
     assert read_tail(files(tmp_path, b"")) == Tail(None, 0)
     assert read_tail(files(tmp_path, WRITE, WRITE + stream("MULTI,SET a 1"))) == Tail(None, 2 * len(WRITE))
     assert read_tail(files(tmp_path, WRITE + bytes(4096))) is None
-    assert 0 <= read_tail(files(tmp_path, WRITE * 100_000)).size - MAX_UNMARKED_BYTES < len(WRITE)
+    assert read_tail(files(tmp_path, WRITE * 9)) == Tail(None, 3 * len(WRITE))
+    assert read_tail(files(tmp_path, marked(FIRST) + WRITE * 9)) == Tail(FIRST, 9 * len(WRITE))
+
+
+def test_the_marker_is_found_at_any_place_in_a_chunk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(aof_tail, "CHUNK_BYTES", 7)
+    for skipped in range(1, 8):
+        assert read_tail(files(tmp_path, bytes(skipped) + marked(FIRST))) == Tail(FIRST, 0)
+
+
+def test_a_deletion_of_other_keys_with_the_marker_is_a_write(tmp_path: Path) -> None:
+    write = stream(f"DEL {KEY} a")
+    assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write))
+
+
+def test_an_annotation_does_not_hide_a_cut(tmp_path: Path) -> None:
+    assert read_tail(files(tmp_path, marked(FIRST) + b"#TS:17\r\n" + WRITE + WRITE[:-1])) == Tail(FIRST, len(WRITE))
 
 
 def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path: Path) -> None:

@@ -310,3 +310,32 @@ def test_a_converted_dump_is_a_writable_copy_with_the_same_owner(conf: ServerCon
     prepare(conf)
     old, new = source.stat(), Path(conf.aof_file).stat()
     assert (new.st_uid, new.st_gid, new.st_mode & 0o7777, new.st_nlink) == (old.st_uid, old.st_gid, 0o640, 1)
+
+
+@pytest.mark.parametrize("is_from_0_2_0", [False, True])
+def test_a_dump_from_the_second_of_the_stop_is_not_from_a_later_run(
+    conf: ServerConf, monkeypatch, is_from_0_2_0: bool
+) -> None:
+    write_aof(conf)
+    stopped_at = int(time.time()) + 60
+    monkeypatch.setattr(time, "time", lambda: stopped_at)
+    note_stop(conf)
+    if is_from_0_2_0:
+        Path(f"{conf.aof_file}.stopped-files").unlink()
+    Path(conf.dump).write_bytes(dump())
+    assert saved_data(conf).is_log
+
+
+def test_a_file_that_became_outdated_under_0_2_0_stays_outdated(conf: ServerConf) -> None:
+    write_aof(conf)
+    for path in data_files.aof_files(conf):
+        os.utime(path, (1000, 1000))
+    Path(f"{conf.aof_file}.stopped").write_text("1000\n")
+    Path(conf.dump).write_bytes(dump())
+    prepare(evolve(conf, appendonly=False))
+    assert not saved_data(conf).is_log
+
+
+def test_a_first_start_has_nothing_to_convert(conf: ServerConf, tmp_path: Path) -> None:
+    prepare(conf)
+    assert not [*tmp_path.iterdir()]

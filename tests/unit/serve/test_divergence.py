@@ -160,3 +160,29 @@ def test_places_are_found_across_files_and_chunks(tmp_path: Path, monkeypatch) -
     assert next_command(paths, len(whole) - 1) == len(whole)
     assert database_at(paths, len(parts[0])) == 3
     assert {database_at(paths, place) for place in range(100, len(whole), 9)} == {5}
+
+
+def test_checkpoints_beyond_the_cut_of_a_power_failure_do_not_shorten_the_tail(server: Server) -> None:
+    checkpoints_file(server.conf).unlink()
+    server.write(b"", role="master")
+    master = server.successor
+    server.write(LOST + WRITE, **REPLICATED)
+    os.truncate(log_paths(server.conf)[-1], START + len(LOST))
+    assert compared(server, master).start == compared(server, {}).start == START
+
+
+def test_a_master_that_was_demoted_may_have_writes_of_the_new_one(server: Server) -> None:
+    server.write(b"", role="slave")
+    master = server.successor | {"master_repl_offset": "99999"}
+    server.write(LOST)
+    assert compared(server, master).overlap >= len(LOST)
+
+
+def test_a_loss_from_before_the_last_resynchronisation_is_not_salvaged_again(server: Server) -> None:
+    master = server.successor | {"master_repl_offset": "99999"}
+    server.write(LOST, role="master")
+    log_paths(server.conf)[-1].write_bytes(b"")
+    server.write(WRITE, role="slave", master_replid="B")
+    server.write(WRITE)
+    note_stop(server.conf, is_clean=True, is_in_sync=True)
+    assert compared(server, master) is None

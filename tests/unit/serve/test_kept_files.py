@@ -265,7 +265,7 @@ def test_each_dump_is_kept_with_its_position(server: Server, tmp_path: Path) -> 
 
 def test_a_salvage_leaves_half_of_the_free_space_for_the_resynchronisation(server: Server, monkeypatch) -> None:
     monkeypatch.setattr(SalvageDirectory, "free_bytes", lambda _: 2 * len(LOST))
-    server.write(BULK + LOST)
+    server.write(3 * LOST)
     assert [one.size for one in server.start(UNRELATED | {"db0": "keys=0"})] == [len(LOST)]
 
 
@@ -278,3 +278,29 @@ def test_a_copy_that_fails_leaves_nothing_behind(server: Server, monkeypatch) ->
     monkeypatch.setattr(Draft, "write", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
     server.start(UNRELATED)
     assert not [*server.kept.iterdir()] and server.log[0].endswith("Input/output error")
+
+
+def test_a_precaution_begins_with_a_whole_command(large: Server) -> None:
+    large.write(BULK * 20)
+    assert [one.size for one in large.start(UNRELATED)] == [9 * len(BULK)]
+    assert "Earlier writes are not in it" in large.log[0]
+
+
+def test_a_file_without_select_is_replayed_into_the_first_database(server: Server) -> None:
+    log_paths(server.conf)[-1].write_bytes(LOST)
+    assert [one.record.databases for one in server.start(UNRELATED)] == [(0,)]
+
+
+def test_new_writes_get_a_new_salvage_although_the_clock_was_set_back(server: Server, tmp_path: Path) -> None:
+    older, newest = log_paths(files(tmp_path, WRITE, WRITE))
+    os.utime(older, (0, 1000))
+    for number in (1, 2):
+        server.write(LOST)
+        os.utime(newest, (0, number))
+        assert len(server.start(UNRELATED)) == number
+
+
+async def test_files_are_kept_if_the_master_does_not_answer(server: Server, deployment, autojump_clock) -> None:
+    deployment.other.is_up = False
+    await keep_files(deployment.client(), OTHER, server.conf, Salvage(dir=str(server.kept)), deployment.write)
+    assert [one.record.is_precaution for one in salvages_in(server.kept)] == [True]

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from attrs import evolve
@@ -167,3 +169,18 @@ def test_no_server_starts_from_a_half_installed_backup(tmp_path: Path) -> None:
     Path(conf.aof_file).mkdir()
     with pytest.raises(StartupError, match="start again to complete the restore"):
         restore(conf)
+
+
+def test_a_backup_is_rejected_if_the_disk_fills_up_during_its_copy(tmp_path: Path, monkeypatch) -> None:
+    conf, previous = stopped_master(tmp_path), data_in(tmp_path)
+    monkeypatch.setattr(data_files, "copy_as_aof", Mock(side_effect=OSError(errno.ENOSPC, "No space")))
+    assert restore(conf) is NotRestored.UNPREPARED and data_in(tmp_path) == previous
+
+
+def test_the_previous_data_is_kept_although_its_empty_directory_was_deleted(tmp_path: Path) -> None:
+    conf, previous, log = stopped_master(tmp_path), data_in(tmp_path), []
+    for step in (files.claim, files.stage, files.commit):
+        step(conf)
+    shutil.rmtree(aside := next(tmp_path.glob("replaced-*")))
+    restore(conf, log=log)
+    assert data_in(aside) == previous and log[0].endswith(str(aside))

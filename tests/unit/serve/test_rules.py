@@ -131,7 +131,7 @@ def test_no_failover_is_forced_if_only_an_empty_replica_could_be_promoted(change
 def test_no_failover_is_forced_to_a_restarted_replica_while_another_one_is_away() -> None:
     assert may_force(Standing(address=MASTER, replicas=(STARTED,)), [STARTED])
     assert not may_force(Standing(address=MASTER, replicas=(STARTED, AWAY)), [STARTED])
-    assert may_force(Standing(address=MASTER, replicas=(FOLLOWED, AWAY)), [FOLLOWED])
+    assert may_force(Standing(address=MASTER, replicas=(FOLLOWED, AWAY)), [FOLLOWED, AWAY])
 
 
 @pytest.mark.parametrize(
@@ -139,6 +139,7 @@ def test_no_failover_is_forced_to_a_restarted_replica_while_another_one_is_away(
     [
         (evolve(FOLLOWED, linked=True), True),
         (STARTED, True),
+        (evolve(STARTED, answers=False, linked=True, priority=1), True),
         (evolve(STARTED, answers=False), False),
         (evolve(FOLLOWED, is_master=True), False),
         (evolve(FOLLOWED, linked=True, priority=0), False),

@@ -26,6 +26,11 @@ def test_the_facts_of_a_dump() -> None:
         assert facts_of(b"REDIS0011" + OFFSET + number + REST) == {"repl-offset": "300"}
 
 
+def test_a_long_fact_is_read_and_a_compressed_one_is_not_misread() -> None:
+    assert facts_of(b"REDIS0011\xfa\x01a\x41\x2c" + b"x" * 300 + HISTORY) == {"a": "x" * 300, "repl-id": "7" * 40}
+    assert facts_of(b"REDIS0011" + OFFSET + b"\xc3" + b"\x01" * 4000) == {}
+
+
 def test_a_dump_that_ends_early_and_a_file_that_is_none() -> None:
     head = b"REDIS0011" + VERSION + HISTORY
     assert facts_of(head[:-1]) == {"valkey-ver": "9.1.2"}

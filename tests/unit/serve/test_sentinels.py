@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import trio
 
-from tests.unit.serve.deployment import SENTINELS, Deployment, override
+from tests.unit.serve.deployment import SENTINELS, Deployment, Sentinel, override
 from tests.unit.serve.fakes import CONF, ME, OTHER, THIRD
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.values import Address
@@ -181,6 +181,8 @@ async def test_a_drain_counts_only_if_a_sentinel_accepts_it(deployment: Deployme
 async def test_a_master_that_only_one_sentinel_advertises_is_noticed(deployment: Deployment, autojump_clock) -> None:
     deployment.sentinels[0].is_up, deployment.sentinels[1].master = False, OTHER
     assert await deployment.client().named_by_all() == {ME, OTHER}
+    deployment.sentinels[1].errors = {"SENTINEL GET": "IDONTKNOW"}
+    assert await deployment.client().named_by_all() == {ME, OTHER}
     deployment.sentinels[1].errors = NO_MASTER
     assert await deployment.client().named_by_all() == {ME}
 
@@ -200,3 +202,24 @@ async def test_only_the_supervised_server_may_take_long_to_answer(deployment: De
     deployment.server.delay_s = deployment.other.delay_s = 10
     assert await deployment.client().info(CONF.here) == deployment.server.info
     assert await deployment.client().info(OTHER) is None
+
+
+async def test_a_sentinel_that_closes_the_connection_is_not_taken_for_a_slow_one(
+    deployment: Deployment, autojump_clock
+) -> None:
+    class Dying(Sentinel):
+        def reply(self, words: list[str]) -> bytes:
+            return b"" if "FAILOVER" in words else super().reply(words)
+
+    deployment.nodes[SENTINELS[0]] = Dying()
+    assert await deployment.client().order("FAILOVER", "mymaster") == "" and deployment.requests("FAILOVER")
+
+
+async def test_a_switchover_gets_all_the_time_that_was_asked_for(deployment: Deployment, autojump_clock) -> None:
+    class Slow(Sentinel):
+        def reply(self, words: list[str]) -> bytes:
+            self.delay_s = 50 if "SWITCHOVER" in words else 0
+            return super().reply(words)
+
+    deployment.nodes[SENTINELS[0]] = Slow()
+    assert await deployment.client().order("SWITCHOVER", "mymaster", within_s=60) == ""

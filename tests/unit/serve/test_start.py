@@ -119,6 +119,7 @@ def vote(master: Address, epoch: int = 0, sentinels: int = 3, *, durable: bool =
         pytest.param([vote(OTHER, 1), vote(THIRD)], False, id="disagreement"),
         pytest.param([vote(OTHER, 1), vote(OTHER, 1), vote(THIRD)], True, id="a stale minority"),
         pytest.param([vote(OTHER), vote(OTHER), vote(THIRD, 1)], False, id="a stale majority"),
+        pytest.param([vote(OTHER)] * 3 + [vote(ME), vote(THIRD, 1)], False, id="one of two rivals is newer"),
         pytest.param([vote(OTHER, sentinels=1)], True, id="a new deployment"),
         pytest.param([vote(OTHER, sentinels=1), vote(THIRD)], False, id="a sentinel without its state"),
         pytest.param([vote(OTHER, durable=False)], True, id="the default mode"),

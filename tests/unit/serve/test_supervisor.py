@@ -13,11 +13,12 @@ import pytest
 import trio
 from attrs import evolve
 
-from tests.unit.serve.deployment import ACCESS, DETACHED, LINKED, Deployment, override
+from tests.unit.serve.deployment import ACCESS, DETACHED, LINKED, SENTINEL_ACCESS, Deployment, override
 from tests.unit.serve.fakes import ME, OTHER
 from tests.unit.serve.test_aof_tail import FIRST, WRITE, files, marked
 from tests.unit.serve.test_data_files import dump
 from trio_sentinel.adapters.salvage_dir import salvages_in
+from trio_sentinel.follow.known import Told
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
@@ -92,7 +93,7 @@ class Host:
             words=words,
             conf=self.conf,
             settings=self.deployment.settings,
-            sentinels=ACCESS,
+            sentinels=SENTINEL_ACCESS,
             servers=ACCESS,
             failover_timeout_s=60,
             handover_timeout_s=5,
@@ -169,6 +170,24 @@ async def test_a_durable_master_starts_detached_with_its_position(
     assert (process.master, process.title.position[:2]) == (detach_address.mark(4), (FIRST, len(WRITE)))
 
 
+async def test_serve_never_promotes_a_server_that_awaits_its_first_election(host: Host, autojump_clock) -> None:
+    host.deployment.report(durable=1, replicas={OTHER: "slave"})
+    host.deployment.server.info |= DETACHED | {"master_host": server_conf.DETACHED.host}
+    assert (await host.start("--replicaof two 7000")).master == server_conf.DETACHED
+    assert host.deployment.server.info["role"] == "slave"
+
+
+async def test_a_master_that_rejects_the_password_is_reported(replica: Host, autojump_clock) -> None:
+    replica.deployment.other.errors["PING"] = "NOAUTH Authentication required."
+    await replica.start()
+    assert "rejects this server's masterauth" in replica.deployment.log[-1]
+
+
+async def test_a_master_warns_if_it_ignores_a_newer_append_only_file(host: Host, autojump_clock) -> None:
+    await host.start("--appendonly no")
+    assert "'appendonly no' ignores it" in host.deployment.log[0]
+
+
 async def test_a_second_serve_leaves_a_running_master_alone(host: Host, deployment: Deployment, autojump_clock) -> None:
     deployment.report(replicas={OTHER: "slave"})
     deployment.server.is_up = True
@@ -181,6 +200,7 @@ async def test_a_stop_during_the_wait_for_a_replica_starts_no_master(
 ) -> None:
     deployment.report(replicas={OTHER: "slave"})
     await host.start()
+    await host.signal(signal.SIGHUP)
     with trio.fail_after(1):
         assert await host.stop() == 0 and host.process is None
 
@@ -214,6 +234,8 @@ async def test_a_master_that_is_replaced_during_its_start_is_demoted(
     server = deployment.server
     assert (await host.start()).master is None
     setattr(server, name, value)
+    deployment.views[0].tell(Told(named=None))
+    await trio.sleep(1)
     deployment.report(master=OTHER)
     await trio.sleep(1)
     server.is_up, server.errors = True, {}
@@ -389,6 +411,8 @@ async def test_the_append_only_file_is_loaded_until_a_dump_has_its_writes(
     await host.lose_power()
     assert (await host.start("--appendonly no")).conf.appendonly and "appendonly" not in server.settings
     host.write(marked(FIRST) + 2 * WRITE)
+    server.errors = {"INFO": "BUSY Redis is busy running a script"}
+    await trio.sleep(0.5)
     server.info["loading"], server.errors = "0", {"CONFIG SET": "BUSY Redis is busy running a script"}
     await trio.sleep(1)
     server.errors = {}
