@@ -51,3 +51,14 @@ def test_a_compressed_dump_that_cannot_be_read_may_have_keys() -> None:
     assert not is_whole_dump(other_codec, other_codec)
     for dump in (other_codec, *(COMPRESSED[:end] for end in range(1, len(COMPRESSED)))):
         assert not has_no_keys(dump)
+
+
+def test_the_facts_may_span_several_blocks_with_checksums() -> None:
+    blocks = [(len(one) | 1 << 31).to_bytes(4, "little") + one + bytes(4) for one in (b"VALKEY080", HISTORY)]
+    header_with_content_size = bytes.fromhex("04224d187840") + bytes(9)
+    assert facts_of(ENVELOPE + header_with_content_size + b"".join(blocks)) == {"repl-id": "7" * 40}
+
+
+def test_a_checksum_may_contain_a_line_break() -> None:
+    for dump in (b"REDIS0011\xff" + b"\n" * 8, COMPRESSED_EMPTY + b"\n" * 4):
+        assert has_no_keys(dump) and is_whole_dump(dump, dump)

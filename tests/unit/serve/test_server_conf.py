@@ -69,6 +69,7 @@ def test_old_names_of_directives() -> None:
         ("bind 10.0.0.1 127.0.0.1 -::1", Address("127.0.0.1", 6379)),
         ("bind 10.0.0.1", Address("10.0.0.1", 6379)),
         ("port 0\ntls-port 6380", Address("127.0.0.1", 6380)),
+        ("tls-port 6380", Address("127.0.0.1", 6379)),
         ("tls-port 6380\ntls-replication yes", Address("127.0.0.1", 6380)),
     ],
 )
