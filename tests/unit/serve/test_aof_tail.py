@@ -133,6 +133,11 @@ def test_a_deletion_of_other_keys_with_the_marker_is_a_write(tmp_path: Path) -> 
     assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write))
 
 
+def test_a_file_that_the_manifest_no_longer_lists_can_be_counted(tmp_path: Path) -> None:
+    (old := tmp_path / "old").write_bytes(marked(FIRST) + WRITE)
+    assert read_tail(files(tmp_path, marked(SECOND)), paths=[old]) == Tail(FIRST, len(WRITE))
+
+
 def test_an_annotation_does_not_hide_a_cut(tmp_path: Path) -> None:
     assert read_tail(files(tmp_path, marked(FIRST) + b"#TS:17\r\n" + WRITE + WRITE[:-1])) == Tail(FIRST, len(WRITE))
 

@@ -135,6 +135,8 @@ async def test_each_growth_gets_one_checkpoint_when_the_server_is_ready(
     assert await later() == []
     server.info["loading"] = "0"
     assert await later() == [1]
+    files(tmp_path)
+    assert await later() == [1], "the manifest lists no file"
     files(tmp_path, 2 * WRITE)
     assert await later() == [1, 2]
 

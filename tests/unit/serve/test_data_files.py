@@ -6,6 +6,7 @@ import os
 import shutil
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -339,3 +340,18 @@ def test_a_file_that_became_outdated_under_0_2_0_stays_outdated(conf: ServerConf
 def test_a_first_start_has_nothing_to_convert(conf: ServerConf, tmp_path: Path) -> None:
     prepare(conf)
     assert not [*tmp_path.iterdir()]
+
+
+def test_a_stop_is_not_clean_if_the_files_cannot_be_examined(conf: ServerConf, monkeypatch) -> None:
+    write_aof(conf)
+    note_stop(conf, is_clean=True)
+    monkeypatch.setattr(data_files, "aof_files", Mock(side_effect=OSError))
+    assert not data_files.was_stop_clean(conf)
+
+
+def test_a_conversion_that_fails_frees_its_space(conf: ServerConf, tmp_path: Path, monkeypatch) -> None:
+    Path(conf.dump).write_bytes(dump())
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError))
+    with pytest.raises(StartupError):
+        prepare(conf)
+    assert [*tmp_path.iterdir()] == [Path(conf.dump)]

@@ -186,3 +186,9 @@ def test_a_loss_from_before_the_last_resynchronisation_is_not_salvaged_again(ser
     server.write(WRITE)
     note_stop(server.conf, is_clean=True, is_in_sync=True)
     assert compared(server, master) is None
+
+
+def test_a_later_select_is_not_the_database_of_a_tail(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(divergence, "MB", 256)
+    first = BULK + stream("SELECT 3") + WRITE
+    assert database_at(log_paths(files(tmp_path, first, WRITE + stream("SELECT 5"))), len(first + WRITE)) == 3

@@ -145,7 +145,9 @@ def test_no_pause_is_required_where_none_is_needed_or_possible(tmp_path: Path, c
     assert restore(conf := stopped_master(tmp_path), standing, standing) is None and files.is_installed(conf)
 
 
-def test_the_copy_that_the_trial_load_has_moved_is_installed(tmp_path: Path) -> None:
+def test_the_copy_that_the_trial_load_has_moved_is_installed(tmp_path: Path, monkeypatch) -> None:
+    listed = Path.iterdir
+    monkeypatch.setattr(Path, "iterdir", lambda path: sorted(listed(path)))
     files.claim(conf := stopped_master(tmp_path))
     moved = Path(conf.aof_dir, "appendonly.aof.restoring")
     (manifest := Path(f"{moved}.manifest")).touch()

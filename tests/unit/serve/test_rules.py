@@ -238,6 +238,7 @@ LEADS = {
     "unlinked just within the slack": (evolve(FOLLOWED, unlinked_s=2 + SLACK_S), LOG, Lead.POSSIBLE),
     "unlinked before that": (evolve(FOLLOWED, unlinked_s=3 + SLACK_S), LOG, Lead.NONE),
     "away just within the slack": (evolve(AWAY, away_s=2 + SLACK_S), DUMP, Lead.POSSIBLE),
+    "an unfinished snapshot": (evolve(STARTED, full_sync=True), DUMP, Lead.NONE),
     "the best priority": (evolve(FOLLOWED, priority=1), DUMP, Lead.CERTAIN),
     "an offset from another time": (UNASKED, Saved(history="h", offset=99), Lead.NONE),
     "an offset, and a dump without one": (evolve(UNASKED, linked=True), DUMP, Lead.POSSIBLE),

@@ -95,7 +95,7 @@ def test_more_configuration_from_standard_input_stays_the_last_word() -> None:
 
 def test_the_server_may_stand_behind_another_program() -> None:
     conf = read(["gosu", "valkey", "/usr/bin/valkey-server", "--port", "7000"], lambda _: [])
-    assert conf.port == 7000
+    assert conf.port == read(["any-name", "--port", "7000"], lambda _: []).port == 7000
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 import trio
@@ -18,6 +19,7 @@ from tests.unit.serve.fakes import ME, OTHER
 from tests.unit.serve.test_aof_tail import FIRST, WRITE, files, marked
 from tests.unit.serve.test_data_files import dump
 from trio_sentinel.adapters.salvage_dir import salvages_in
+from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.known import Told
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.durable import detach_address
@@ -26,7 +28,7 @@ from trio_sentinel.model.values import Address, Marker
 from trio_sentinel.serve import data_files, server_conf, supervisor
 from trio_sentinel.serve.checkpoints import read_checkpoints
 from trio_sentinel.serve.machine import read_files
-from trio_sentinel.serve.sentinels import STOPPING
+from trio_sentinel.serve.sentinels import STOPPING, Sentinels
 from trio_sentinel.serve.supervisor import Plan, Supervisor
 
 PAUSE = (override("pause mymaster"),)
@@ -350,6 +352,27 @@ async def test_a_count_outlasts_a_rewrite_until_the_next_marker(
     replica.write(content)
     await replica.stop()
     assert (await replica.start()).title.carried == carried
+
+
+async def test_a_server_that_begins_to_flush_gets_a_note(replica: Host, autojump_clock) -> None:
+    replica.deployment.server.settings |= server_conf.FLUSHING
+    await replica.start()
+    assert replica.deployment.server.title.flushing.is_on
+
+
+async def test_a_server_starts_although_the_sentinels_have_just_gone(
+    replica: Host, monkeypatch, autojump_clock
+) -> None:
+    monkeypatch.setattr(Sentinels, "standing", AsyncMock(return_value=None))
+    await replica.start()
+    await trio.sleep(1.5)
+    assert data_files.carried_files(replica.conf)[0].exists(), "they may be in durable mode"
+
+
+async def test_a_backup_that_cannot_be_tried_is_rejected(host: Host, monkeypatch, autojump_clock) -> None:
+    monkeypatch.setattr(supervisor, "why_unloadable", AsyncMock(side_effect=StartupError("Cannot start")))
+    (host.directory / "restore.rdb").write_bytes(dump())
+    assert (await host.start()).title.unrestored and (host.directory / "restore.rdb.ignored").exists()
 
 
 async def test_a_master_that_crashes_is_replaced_immediately(
