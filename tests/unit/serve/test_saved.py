@@ -24,6 +24,7 @@ def test_the_facts_of_a_dump() -> None:
     assert facts_of(head) == {"valkey-ver": "9.1.2", "repl-id": "7" * 40, "repl-offset": "101"}
     for number in (b"\xc1\x2c\x01", b"\xc2\x2c\x01\x00\x00", b"\x03300", b"\x40\x03300"):
         assert facts_of(b"REDIS0011" + OFFSET + number + REST) == {"repl-offset": "300"}
+    assert facts_of(b"REDIS0011" + OFFSET + b"\xc2\x00\x00\x00\x01" + REST) == {"repl-offset": str(2**24)}
 
 
 def test_a_long_fact_is_read_and_a_compressed_one_is_not_misread() -> None:

@@ -306,6 +306,7 @@ async def test_only_a_complete_shutdown_is_reported_as_clean(
     else:
         process.exit(code)
     assert await replica.status() == (137 if code < 0 else code)
+    assert not data_files.was_stop_in_sync(replica.conf) and not data_files.was_stop_as_master(replica.conf)
     title = (await replica.start()).title
     assert title.position.is_whole and (title.clean_start_s is not None) is is_clean
 
