@@ -24,6 +24,12 @@ def test_the_facts_of_a_dump() -> None:
     assert facts_of(head) == {"valkey-ver": "9.1.2", "repl-id": "7" * 40, "repl-offset": "101"}
     for number in (b"\xc1\x2c\x01", b"\xc2\x2c\x01\x00\x00", b"\x03300", b"\x40\x03300"):
         assert facts_of(b"REDIS0011" + OFFSET + number + REST) == {"repl-offset": "300"}
+    assert facts_of(b"REDIS0011" + OFFSET + b"\xc2\x00\x00\x00\x01" + REST) == {"repl-offset": str(2**24)}
+
+
+def test_a_long_fact_is_read_and_a_compressed_one_is_not_misread() -> None:
+    assert facts_of(b"REDIS0011\xfa\x01a\x41\x2c" + b"x" * 300 + HISTORY) == {"a": "x" * 300, "repl-id": "7" * 40}
+    assert facts_of(b"REDIS0011" + OFFSET + b"\xc3" + b"\x01" * 4000) == {}
 
 
 def test_a_dump_that_ends_early_and_a_file_that_is_none() -> None:
@@ -46,3 +52,14 @@ def test_a_compressed_dump_that_cannot_be_read_may_have_keys() -> None:
     assert not is_whole_dump(other_codec, other_codec)
     for dump in (other_codec, *(COMPRESSED[:end] for end in range(1, len(COMPRESSED)))):
         assert not has_no_keys(dump)
+
+
+def test_the_facts_may_span_several_blocks_with_checksums() -> None:
+    blocks = [(len(one) | 1 << 31).to_bytes(4, "little") + one + bytes(4) for one in (b"VALKEY080", HISTORY)]
+    header_with_content_size = bytes.fromhex("04224d187840") + bytes(9)
+    assert facts_of(ENVELOPE + header_with_content_size + b"".join(blocks)) == {"repl-id": "7" * 40}
+
+
+def test_a_checksum_may_contain_a_line_break() -> None:
+    for dump in (b"REDIS0011\xff" + b"\n" * 8, COMPRESSED_EMPTY + b"\n" * 4):
+        assert has_no_keys(dump) and is_whole_dump(dump, dump)

@@ -69,6 +69,7 @@ def test_old_names_of_directives() -> None:
         ("bind 10.0.0.1 127.0.0.1 -::1", Address("127.0.0.1", 6379)),
         ("bind 10.0.0.1", Address("10.0.0.1", 6379)),
         ("port 0\ntls-port 6380", Address("127.0.0.1", 6380)),
+        ("tls-port 6380", Address("127.0.0.1", 6379)),
         ("tls-port 6380\ntls-replication yes", Address("127.0.0.1", 6380)),
     ],
 )
@@ -94,7 +95,21 @@ def test_more_configuration_from_standard_input_stays_the_last_word() -> None:
 
 def test_the_server_may_stand_behind_another_program() -> None:
     conf = read(["gosu", "valkey", "/usr/bin/valkey-server", "--port", "7000"], lambda _: [])
-    assert conf.port == 7000
+    assert conf.port == read(["any-name", "--port", "7000"], lambda _: []).port == 7000
+
+
+@pytest.mark.parametrize(
+    "line", ["appendonly no", "appendfsync everysec", "no-appendfsync-on-rewrite yes", "repl-diskless-sync no"]
+)
+def test_a_server_flushes_only_with_all_the_settings(line: str) -> None:
+    both = "appendonly yes\nappendfsync ALWAYS"
+    assert conf_of(both).flushes
+    assert not any(conf_of(text).flushes for text in (f"{both}\n{line}", *both.splitlines()))
+
+
+def test_whether_a_server_saves_dumps() -> None:
+    assert [conf_of(text).saves_dumps for text in ("", "save 60 1", 'save ""')] == [True, True, False]
+    assert conf_of("shutdown-on-sigterm NOSAVE now").skips_last_dump and not conf_of("").skips_last_dump
 
 
 def test_data_files() -> None:
