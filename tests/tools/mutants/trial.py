@@ -49,6 +49,7 @@ class Functions:
 
     def __init__(self, package: Path) -> None:
         self._of: dict[tuple[str, str, int], list[FunctionType]] = defaultdict(list)
+        gc.unfreeze()  # `conftest.py` has frozen all objects, which hides them from `get_objects`
         for one in gc.get_objects():
             if isinstance(one, FunctionType) and one.__code__.co_filename.startswith(f"{package}/"):
                 code = one.__code__
