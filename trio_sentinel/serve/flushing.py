@@ -37,7 +37,8 @@ def flushing_note(conf: ServerConf, now_s: int) -> Flushing | None:
     is_complete = False
     with suppress(OSError):
         is_complete = conf.appendonly and flushed_file(conf).read_bytes() == _identity(conf)
-        if not (conf.flushes and is_complete):
+    if not (conf.flushes and is_complete):  # also without the directory: a new one may get the same inode number
+        with suppress(OSError):
             _withdraw(conf)
     return Flushing(now_s, conf.flushes, is_complete) if conf.flushes or is_complete else None
 

@@ -1,0 +1,215 @@
+"""When `serve` reports that an append-only file has every write that its server has acknowledged."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+import trio
+from attrs import evolve
+
+from tests.unit.serve.fake_network import Network, Process
+from tests.unit.serve.test_aof_tail import WRITE, files
+from trio_sentinel.client.access import Access
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
+from trio_sentinel.model.values import Flushing
+from trio_sentinel.serve import flushing
+from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.flushing import OFF_PERIOD_S, flushing_note, watch_flushing
+from trio_sentinel.serve.server_conf import FLUSHING
+from trio_sentinel.wire import resp
+
+STARTED_S, CHECK_S = 1_700_000_000, 1.1
+IDLE = {"loading": 0, "aof_enabled": 1, "aof_rewrite_in_progress": 0, "aof_rewrite_scheduled": 0}
+
+
+class Server(Process):
+    """A replica in sync, with ``appendfsync always``."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__()
+        self.directory = directory / "appendonlydir"
+        self.directory.mkdir()
+        self.conf = evolve(files(self.directory, WRITE, WRITE), flushes=True, aof_file=str(directory / "a.aof"))
+        self.settings = FLUSHING | {TITLE_SETTING: "{title} relay=9379"}
+        self.info = IDLE | {"role": "slave", "master_link_status": "up"}
+        self.after_info = lambda: None
+        self.log, self.synced = [], []
+
+    async def answer(self, session, *words):
+        match words:
+            case "CONFIG", "GET", *names:
+                return resp.bulks([word for name in names for word in (name, self.settings[name])])
+            case "CONFIG", "SET", name, value:
+                self.settings[name] = value
+                return resp.OK
+        assert words == ("INFO", "persistence", "replication")
+        reply = resp.bulk("".join(f"{name}:{value}\r\n" for name, value in self.info.items()))
+        self.after_info()
+        return reply
+
+    def sync(self, path: Path) -> None:
+        """Notes each fsync, and whether the record existed then."""
+        self.synced.append((path, flushed_file(self.conf).exists()))
+
+    def resynchronise(self) -> None:
+        resync_file(self.conf).touch()
+        self.info["aof_rewrite_in_progress"] = 1
+
+    async def watch(self, seconds: float = CHECK_S) -> None:
+        with trio.move_on_after(seconds):
+            await watch_flushing(self.conf, Access(), STARTED_S, lambda level, text: self.log.append(text))
+
+    def restarts_complete(self) -> bool:
+        return flushing_note(self.conf, STARTED_S).is_file_complete
+
+
+@pytest.fixture
+async def server(tmp_path, nursery, monkeypatch) -> Server:
+    server = Server(tmp_path)
+    Network(nursery, monkeypatch, {server.conf.here: server})
+    monkeypatch.setattr(flushing, "sync", server.sync)
+    return server
+
+
+@pytest.mark.parametrize(
+    ("info", "is_complete"),
+    [
+        ({}, True),
+        ({"role": "master", "master_link_status": ""}, True),
+        ({"master_link_status": "down"}, False),
+        *(({name: 1 - value}, False) for name, value in IDLE.items()),
+    ],
+    ids=str,
+)
+async def test_a_file_becomes_complete_when_it_holds_the_current_data(server, autojump_clock, info, is_complete):
+    assert flushing_note(server.conf, 7) == Flushing(7, is_on=True, is_file_complete=False)
+    server.info |= info
+    await server.watch()
+    assert server.restarts_complete() is is_complete
+
+
+async def test_the_record_reaches_the_disk_after_the_writes_and_so_does_its_removal(server, autojump_clock):
+    record = flushed_file(server.conf)
+    await server.watch()
+    server.settings["appendfsync"] = "no"
+    await server.watch()
+    writes = [(path, False) for path in incremental_paths(server.conf)]
+    assert server.synced == [*writes, (record, True), (record.parent, True), (record.parent, False)]
+
+
+@pytest.mark.parametrize(
+    ("info", "is_complete"),
+    [
+        ({"master_link_status": "down"}, True),
+        ({"aof_rewrite_in_progress": 1}, True),
+        ({"aof_rewrite_scheduled": 1}, False),
+    ],
+)
+async def test_a_file_stays_complete_unless_a_rewrite_is_outstanding(server, autojump_clock, info, is_complete):
+    await server.watch()
+    server.info |= info
+    await server.watch()
+    assert server.restarts_complete() is is_complete
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"appendonly": "no"},
+        {"appendfsync": "everysec"},
+        {"no-appendfsync-on-rewrite": "yes"},
+        {"repl-diskless-sync": "no"},
+    ],
+)
+async def test_a_weaker_setting_is_noticed_within_a_second(server, nursery, autojump_clock, change):
+    server.settings[TITLE_SETTING] += Title(flushing=Flushing(7, is_file_complete=True)).render()
+    nursery.start_soon(server.watch, 60)
+    for settings, wait_s, is_on in ((FLUSHING, 0.1, True), (change, 1, False), (FLUSHING, OFF_PERIOD_S, True)):
+        server.settings |= settings
+        await trio.sleep(wait_s)
+        title = Title.of(server.settings)
+        assert (server.restarts_complete(), title.flushing, title.relay_port) == (is_on, Flushing(7, is_on, True), 9379)
+
+
+async def test_flushing_that_is_enabled_later_says_nothing_about_the_file_at_the_start(server, autojump_clock):
+    await server.watch()
+    assert Title.of(server.settings).flushing == Flushing(STARTED_S, is_on=True, is_file_complete=False)
+
+
+@pytest.mark.parametrize("trouble", ["a script", "a closed connection", "no files"])
+async def test_the_checks_keep_their_pace_after(server, nursery, autojump_clock, trouble):
+    await server.watch()
+    nursery.start_soon(server.watch, 60)
+    await trio.sleep(0.1)
+    match trouble:
+        case "a script":
+            server.errors[""] = "BUSY Redis is busy running a script"
+        case "a closed connection":
+            server.kill_clients()
+        case "no files":
+            shutil.rmtree(server.directory)
+    await trio.sleep(1)
+    assert flushed_file(server.conf).exists()
+    server.errors, server.settings["appendfsync"] = {}, "no"
+    await trio.sleep(1)
+    assert not flushed_file(server.conf).exists()
+
+
+async def test_settings_that_cannot_be_read_do_not_count(server, autojump_clock):
+    await server.watch()
+    server.errors["CONFIG"] = "NOPERM no permissions"
+    await server.watch(3 * OFF_PERIOD_S)
+    assert (server.restarts_complete(), len(server.log)) == (False, 1)
+
+
+@pytest.mark.parametrize("has_leftover", [False, True])
+async def test_a_power_failure_just_after_a_full_resynchronisation_is_detected(server, autojump_clock, has_leftover):
+    if has_leftover:
+        resync_file(server.conf).touch()
+        os.utime(resync_file(server.conf), (0, 0))
+    await server.watch()
+    assert server.restarts_complete()
+    server.resynchronise()
+    assert not server.restarts_complete()
+    resync_file(server.conf).unlink()
+    assert not server.restarts_complete()
+
+
+async def test_a_full_resynchronisation_that_begins_during_a_check_is_detected(server, autojump_clock):
+    server.after_info = server.resynchronise
+    await server.watch()
+    assert not server.restarts_complete()
+
+
+async def test_a_failed_rewrite_does_not_revive_the_record(server, autojump_clock):
+    await server.watch()
+    server.resynchronise()
+    await server.watch()
+    resync_file(server.conf).unlink()
+    assert not server.restarts_complete()
+
+
+async def test_a_copy_of_the_files_is_not_complete(server, autojump_clock, tmp_path):
+    await server.watch()
+    shutil.copytree(server.directory.rename(tmp_path / "backup"), server.directory)
+    assert not server.restarts_complete()
+
+
+async def test_a_start_without_the_files_ends_the_record(server, autojump_clock, tmp_path):
+    """The directory may come back outdated, and a new one often gets the inode number of the deleted one."""
+    await server.watch()
+    moved = server.directory.rename(tmp_path / "moved")
+    assert not server.restarts_complete()
+    moved.rename(server.directory)
+    assert not server.restarts_complete()
+
+
+@pytest.mark.parametrize(("appendonly", "note"), [(True, Flushing(7, is_file_complete=True)), (False, None)])
+async def test_a_start_without_flushing_ends_the_record(server, autojump_clock, appendonly, note):
+    await server.watch()
+    conf = evolve(server.conf, flushes=False, appendonly=appendonly)
+    assert [flushing_note(conf, 7), flushing_note(conf, 8)] == [note, None]
+    assert not server.restarts_complete()
