@@ -6,11 +6,12 @@ from collections.abc import Callable
 
 import pytest
 import trio
-from attrs import evolve
+from attrs import define, evolve, field
 from trio.testing import MockClock
 
-from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
-from trio_sentinel.serve.handover import hand_over
+from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve.handover import LED_S, hand_over
 from trio_sentinel.serve.rules import Replica
 
 SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON the server is shutting down"
@@ -107,3 +108,77 @@ async def test_no_failover_is_forced_until_a_replica_has_caught_up(replica: Repl
     with trio.move_on_after(5):
         await seconds(sentinels)
     assert FORCED not in sentinels.orders
+
+
+@define
+class UnderLoad(FakeSentinels):
+    """Sentinels that can only force a failover. The master accepts one last write just before its pause."""
+
+    delays_s: dict[Address, float | None] = field(factory=dict)
+    """When each replica has that write; None if it does not answer."""
+
+    async def tell(self, server: Address, *words: str) -> str:
+        assert server == CONF.here
+        return await FakeSentinels.tell(self, server, *words)
+
+    async def info(self, server: Address) -> dict[str, str] | None:
+        await trio.lowlevel.checkpoint()
+        if server == CONF.here:
+            return {"master_repl_offset": "8" if self.commands else "7"}
+        if (delay_s := self.delays_s[server]) is None:
+            return None
+        return {"slave_repl_offset": "8" if trio.current_time() >= delay_s else "7"}
+
+
+@pytest.mark.parametrize(
+    ("delays_s", "second", "forced_at_s"),
+    [
+        pytest.param((0.2, 0.6), {}, 0.6, id="both catch up"),
+        pytest.param((0.2, 99), {}, 1, id="one is stuck"),
+        pytest.param((1.5, None), {}, 1.5, id="silence is no confirmation"),
+        pytest.param((1.5, 0), {"priority": 0}, 1.5, id="the quick one cannot be promoted"),
+        pytest.param((1.5, 0), {"linked": False}, 1.5, id="the offset of an unlinked one"),
+        pytest.param((None, None), {}, 0, id="only the sentinels can query them"),
+    ],
+)
+async def test_a_forced_failover_waits_for_the_last_write_before_the_pause(
+    delays_s: tuple, second: dict, forced_at_s: float, autojump_clock: MockClock
+) -> None:
+    sentinels = UnderLoad(delays_s=dict(zip((OTHER, THIRD), delays_s, strict=True)))
+    sentinels.now = evolve(sentinels.now, replicas=(FOLLOWER, evolve(FOLLOWER, address=THIRD, **second)))
+    sentinels.obey = knowing(sentinels, FORCED)
+    assert await seconds(sentinels) == pytest.approx(forced_at_s, abs=0.05)
+    assert sentinels.told.named == OTHER
+
+
+async def test_no_failover_is_forced_to_an_unlinked_replica(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels()
+    sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, linked=False),))
+    sentinels.obey = knowing(sentinels, FORCED)
+    with trio.move_on_after(1):
+        await seconds(sentinels)
+    assert (sentinels.told.named, sentinels.commands) == (ME, [])
+
+
+async def test_a_master_stays_while_the_sentinels_disagree_or_restart(
+    nursery: trio.Nursery, autojump_clock: MockClock
+) -> None:
+    sentinels = FakeSentinels()
+    standing, sentinels.now = sentinels.now, None
+
+    async def recover() -> None:
+        await trio.sleep(3)
+        sentinels.now = standing
+        sentinels.name_master(None)
+        await trio.sleep(12)
+        sentinels.name_master(OTHER)
+
+    nursery.start_soon(recover)
+    assert await seconds(sentinels) == pytest.approx(15)
+    assert len(sentinels.orders) == 2, "an accepted switchover gets its whole time limit"
+
+
+async def test_the_old_master_stays_a_while_for_a_sentinel_that_still_advertises_it(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(named_by_a_minority=ME)
+    sentinels.obey = knowing(sentinels, SWITCHOVER)
+    assert await seconds(sentinels) == LED_S

@@ -10,10 +10,11 @@ import trio
 from attrs import define, evolve
 from trio.testing import MockClock
 
-from tests.unit.serve.fakes import CONF, OTHER, FakeSentinels
+from tests.unit.serve.fakes import CONF, ME, OTHER, FakeSentinels
+from trio_sentinel.client.connection import CLOSED, NoAnswer
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists
-from trio_sentinel.serve.promotion import become_master
+from trio_sentinel.serve.promotion import PATIENCE_S, become_master
 from trio_sentinel.serve.server_conf import DETACHED, ServerConf
 from trio_sentinel.wire.replies import ErrorText
 
@@ -35,6 +36,8 @@ class Starting(FakeSentinels):
         return info if self.answers else None
 
     async def tell(self, server: Address, *words: str) -> Any:
+        if self.refusal == CLOSED.text:
+            raise NoAnswer(server, CLOSED)
         if self.refusal:
             return ErrorText(self.refusal)
         self.leader = None
@@ -48,10 +51,10 @@ def conf(tmp_path: Path) -> ServerConf:
 
 
 def finishes(sentinels: Starting, conf: ServerConf) -> bool:
-    """Whether the start is complete within ten minutes."""
+    """Whether the start is complete within three times the only time limit."""
 
     async def run() -> bool:
-        with trio.move_on_after(600) as scope:
+        with trio.move_on_after(3 * PATIENCE_S) as scope:
             await become_master(sentinels, conf, sentinels.write)  # type: ignore[arg-type]
         return not scope.cancelled_caught
 
@@ -79,18 +82,24 @@ def test_a_master_that_was_replaced_meanwhile_is_not_promoted(conf: ServerConf) 
     assert not exists(conf, SIGNAL_FILE)
 
 
-@pytest.mark.parametrize("leader", [OTHER, Address("127.0.0.5", 0)], ids=["attached", "in an election"])
+@pytest.mark.parametrize(
+    "leader",
+    [OTHER, Address(DETACHED.host, 7000), Address("127.0.0.5", 0)],
+    ids=["attached", "locally", "in an election"],
+)
 def test_a_server_that_a_sentinel_has_reconfigured_is_not_promoted(conf: ServerConf, leader: Address) -> None:
     sentinels = Starting(leader=leader)
     assert not finishes(sentinels, conf)
     assert not sentinels.commands
 
 
-def test_a_refused_promotion_is_reported_once(conf: ServerConf) -> None:
-    sentinels = Starting(refusal="NOPERM")
+@pytest.mark.parametrize("refusal", ["NOPERM", CLOSED.text])
+def test_a_refused_promotion_is_reported_once(conf: ServerConf, refusal: str) -> None:
+    sentinels = Starting(refusal=refusal)
     assert not finishes(sentinels, conf)
     (line,) = sentinels.log
-    assert "NOPERM" in line
+    assert refusal in line
+    assert SIGNAL_FILE in line
     assert "+replicaof" in line
     assert exists(conf, SIGNAL_FILE)
 
@@ -98,3 +107,23 @@ def test_a_refused_promotion_is_reported_once(conf: ServerConf) -> None:
 def test_a_running_master_that_cannot_be_queried_does_not_keep_the_signal_file(conf: ServerConf) -> None:
     assert finishes(Starting(answers=False), evolve(conf, has_replicaof=False))
     assert not exists(conf, SIGNAL_FILE)
+
+
+def test_a_server_is_promoted_only_while_the_sentinels_advertise_it() -> None:
+    sentinels, conf = Starting(), evolve(CONF, has_replicaof=True)
+    sentinels.name_master(None)
+    assert not finishes(sentinels, conf)
+    assert not sentinels.commands
+    sentinels.name_master(ME)
+    assert finishes(sentinels, conf)
+    assert sentinels.commands == ["REPLICAOF NO ONE"]
+
+
+async def test_the_signal_file_outlasts_a_short_silence_during_a_long_load(
+    conf: ServerConf, nursery: trio.Nursery, autojump_clock: MockClock
+) -> None:
+    sentinels = Starting(loading=True, leader=None)
+    nursery.start_soon(become_master, sentinels, evolve(conf, has_replicaof=False), sentinels.write)
+    for sentinels.answers in (False, True, False):
+        await trio.sleep(PATIENCE_S - 1)
+    assert exists(conf, SIGNAL_FILE)

@@ -6,10 +6,12 @@ from functools import partial
 
 import pytest
 import trio
+from trio.testing import memory_stream_pair
 
+from tests.unit.serve.fake_network import Network, Process
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.values import Address
-from trio_sentinel.serve.readiness import Readiness
+from trio_sentinel.serve.readiness import FRESH_S, MAX_REQUEST, Readiness
 from trio_sentinel.wire.resp import bulk
 
 
@@ -24,6 +26,7 @@ async def _listen(nursery: trio.Nursery, handler) -> int:
         ("role:master loading:0", 200, "Ready"),
         ("role:slave loading:0 master_link_status:up", 200, "Ready"),
         ("role:master loading:1", 503, "loading"),
+        ("role:slave loading:0 async_loading:1", 503, "loading"),
         ("role:slave master_link_status:down master_sync_in_progress:1", 503, "full synchronisation"),
         ("role:slave master_link_status:down", 503, "no link"),
         (None, 503, "is not responding"),
@@ -44,3 +47,35 @@ async def test_a_probe_gets_the_state_of_the_server(
         answer = b"".join([part async for part in stream]).decode()
     assert answer.startswith(f"HTTP/1.1 {status} ")
     assert text in answer.partition("\r\n\r\n")[2]
+
+
+class Master(Process):
+    async def answer(self, session, *words):
+        return bulk("role:master\r\nloading:0\r\n")
+
+
+async def fetch(readiness: Readiness, request: bytes = b"GET / HTTP/1.1\r\n\r\n") -> bytes:
+    client, server = memory_stream_pair()
+    await client.send_all(request)
+    await client.send_eof()
+    async with server:
+        await readiness.answer(server)
+    return await client.receive_some()
+
+
+async def test_readiness_is_cached_only_for_a_moment(nursery, monkeypatch, autojump_clock) -> None:
+    address, master = Address("127.0.0.1", 6379), Master()
+    Network(nursery, monkeypatch, {address: master})
+    readiness = Readiness(address, Access(), lambda: "clients 1")
+    assert (await fetch(readiness)).endswith(b"Ready\n")
+    master.errors["INFO"] = "NOPERM"
+    assert (await fetch(readiness)).startswith(b"HTTP/1.1 200")
+    await trio.sleep(FRESH_S)
+    assert (await fetch(readiness)).startswith(b"HTTP/1.1 503")
+    assert (await fetch(readiness, b"GET /metrics HTTP/1.1\r\n\r\n")).endswith(b"clients 1")
+
+
+@pytest.mark.parametrize("sent", [b"GET /", b"x" * MAX_REQUEST + b"\r\n\r\n"], ids=["cut off", "too long"])
+async def test_a_broken_request_gets_no_answer(sent: bytes, nursery, monkeypatch, autojump_clock) -> None:
+    Network(nursery, monkeypatch, {})
+    assert await fetch(Readiness(Address("127.0.0.1", 6379), Access()), sent) == b""

@@ -1,8 +1,15 @@
 """When the relay gives up a master whose barriers are late."""
 
-import pytest
+from types import SimpleNamespace
 
-from trio_sentinel.serve.relay.replacement import ISOLATED, REPLACED, Contact, Quorum
+import pytest
+import trio
+
+from tests.unit.serve.fake_network import Network
+from tests.unit.serve.relayed import CONF, ELSEWHERE, SENTINELS, Sentinel, settle
+from trio_sentinel.client.access import Access
+from trio_sentinel.serve.relay import replacement as module
+from trio_sentinel.serve.relay.replacement import ISOLATED, REPLACED, Contact, Quorum, Replacement
 
 
 def silent(seconds, name=None):
@@ -30,3 +37,36 @@ SWITCHED = [Contact(name, names_another=True) for name in "ab"]
 )
 def test_the_verdict(quorum, contacts, verdict):
     assert quorum.verdict(contacts) == verdict
+
+
+@pytest.mark.parametrize(
+    ("change", "host_after_ms", "verdict", "after_s"),
+    [
+        pytest.param({}, 500, None, 6.5, id="only the replicas are slow"),
+        pytest.param({"master": ELSEWHERE}, None, REPLACED, 0.25, id="a failover"),
+        pytest.param({"master": ELSEWHERE, "errors": {"SENTINEL MYID": "ERR"}}, None, REPLACED, 0.25, id="without IDs"),
+        pytest.param({"id": str(SENTINELS[0])}, None, ISOLATED, 0.25, id="three addresses of one"),
+        pytest.param(None, None, ISOLATED, 5.5, id="a partition"),
+        pytest.param(None, 2000, ISOLATED, 2.5, id="host detection"),
+        pytest.param({"is_frozen": True}, 500, ISOLATED, 5.5, id="busy sentinels on living hosts"),
+        pytest.param({"errors": {"SENTINEL GET": "ERR No such master"}}, None, ISOLATED, 5.5, id="no address"),
+        pytest.param({"errors": {"HELLO": "WRONGPASS"}}, None, None, 6.5, id="a rotated password"),
+    ],
+)
+async def test_the_peers_of_the_given_sentinel_decide(
+    nursery, monkeypatch, autojump_clock, change, host_after_ms, verdict, after_s
+):
+    """The barriers have been late for half a second when the wait begins."""
+    monkeypatch.setattr(module, "explained_masters", lambda reply: [SimpleNamespace(host_after_ms=host_after_ms)])
+    network = Network(nursery, monkeypatch, {one: Sentinel(one) for one in SENTINELS})
+    replacement, found = Replacement("mymaster", CONF, SENTINELS[:1], Access()), None
+    nursery.start_soon(replacement.read_settings)
+    await settle()
+    for peer in SENTINELS[1:]:
+        if change is None:
+            del network.processes[peer]
+        else:
+            vars(network.processes[peer]).update(change)
+    with trio.move_on_after(6.5):
+        found = await replacement.wait()
+    assert (found, trio.current_time()) == (verdict, pytest.approx(after_s, abs=0.3))

@@ -10,10 +10,13 @@ from attrs import evolve
 from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import Replica, Standing
-from trio_sentinel.serve.stop import INSIST_S, LINGER_S, TOGETHER_S, Shutdown, pause_if_master, step_down
+from trio_sentinel.serve.stop import INSIST_S, LINGER_S, TOGETHER_S, Shutdown, end_drain, pause_if_master, step_down
 
 LINKED = {CONF.here: {"role": "slave", "master_link_status": "up"}}
+APPENDING = {"role": "master", "loading": "0", "aof_enabled": "1", "aof_last_write_status": "ok"}
+PAUSE = "CLIENT PAUSE 10000 WRITE"
 
 
 def as_replica() -> FakeSentinels:
@@ -112,7 +115,7 @@ async def test_a_master_whose_replicas_are_stopping_pauses_writes_immediately(au
     sentinels = FakeSentinels(now=Standing(address=ME, replicas=replicas), infos={CONF.here: {"role": "master"}})
     assert await seconds(sentinels) == 0
     await pause_if_master(sentinels, CONF)
-    assert (sentinels.orders, sentinels.commands) == ([], ["CLIENT PAUSE 10000 WRITE"])
+    assert (sentinels.orders, sentinels.commands) == ([], [PAUSE])
 
 
 async def test_sigterm_is_repeated_when_the_first_rewrite_has_ended(tmp_path: Path, autojump_clock: MockClock) -> None:
@@ -140,3 +143,106 @@ async def test_a_server_whose_append_only_file_was_disabled_saves_a_last_dump() 
         sentinels = FakeSentinels(infos={conf.here: {"aof_enabled": enabled, "loading": "0"}})
         await Shutdown(sentinels, conf, sentinels.write).prepare()
         assert sentinels.commands == commands
+
+
+@pytest.mark.parametrize(
+    ("settings", "loading"), [({}, "1"), ({"appendonly": False}, "0"), ({"skips_last_dump": False}, "0")]
+)
+async def test_no_other_server_is_made_to_save_a_dump(settings: dict, loading: str) -> None:
+    conf = evolve(CONF, **{"appendonly": True, "skips_last_dump": True} | settings)
+    sentinels = FakeSentinels(infos={conf.here: {"aof_enabled": "0", "loading": loading}})
+    await Shutdown(sentinels, conf, sentinels.write).prepare()
+    assert not sentinels.commands
+
+
+@pytest.mark.parametrize(
+    ("change", "claims"),
+    [
+        ({}, {"is_appending", "is_master"}),
+        ({"aof_last_write_status": "err"}, {"is_master"}),
+        ({"aof_enabled": "0"}, {"is_master"}),
+        ({"aof_enabled": "0", "loading": "1"}, set()),
+        ({"role": "slave", "master_link_status": "up"}, {"is_appending", "is_in_sync"}),
+        ({"role": "slave", "master_link_status": "down"}, {"is_appending"}),
+    ],
+)
+async def test_a_stop_claims_only_what_the_server_last_reported(change: dict, claims: set[str]) -> None:
+    sentinels = FakeSentinels(infos={CONF.here: APPENDING | change})
+    shutdown = Shutdown(sentinels, CONF, sentinels.write)
+
+    def claimed() -> set[str]:
+        return {name for name in ("is_appending", "is_master", "is_in_sync") if getattr(shutdown, name)}
+
+    assert not claimed()
+    await shutdown.prepare()
+    assert (claimed(), sentinels.commands) == (claims, [] if "role" in change else [PAUSE])
+    shutdown.sentinels = Unanswering()
+    await shutdown.prepare()
+    assert not claimed()
+
+
+class Unanswering(FakeSentinels):
+    """With a server that does not answer."""
+
+    async def info(self, server: Address) -> None:
+        await trio.lowlevel.checkpoint()
+
+
+@pytest.mark.parametrize("kind", [Unanswering, FakeSentinels], ids=["saves its dump", "waits for replicas"])
+async def test_a_server_that_is_shutting_down_gets_no_further_signal(kind: type, autojump_clock: MockClock) -> None:
+    sentinels = kind(infos={CONF.here: {"shutdown_in_milliseconds": "9000"}})
+    with trio.move_on_after(3 * INSIST_S):
+        await Shutdown(sentinels, CONF, sentinels.write).insist(pytest.fail)
+
+
+async def test_a_master_that_ignores_sigterm_is_paused_again_in_time(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(infos={CONF.here: APPENDING})
+    with trio.move_on_after(12):
+        await Shutdown(sentinels, CONF, sentinels.write).insist(lambda: sentinels.commands.append("SIGTERM"))
+    assert (sentinels.commands, len(sentinels.log)) == ([PAUSE, "SIGTERM"] * 2, 1)
+
+
+@pytest.mark.parametrize("is_before_signal", [True, False])
+async def test_a_master_without_its_first_file_stays_paused_and_claims_no_clean_stop(
+    is_before_signal: bool, tmp_path: Path, autojump_clock: MockClock
+) -> None:
+    await trio.Path(tmp_path, "temp-appendonly.aof.incr").touch()
+    info = APPENDING | {"aof_rewrite_in_progress": str(int(is_before_signal))}
+    sentinels = FakeSentinels(infos={CONF.here: info})
+    await (shutdown := Shutdown(sentinels, evolve(CONF, aof_dir=str(tmp_path)), sentinels.write)).prepare()
+    assert shutdown.is_appending is not is_before_signal
+    info["aof_rewrite_in_progress"], sentinels.commands = "1", []
+    with trio.move_on_after(2 * INSIST_S):
+        await shutdown.insist(pytest.fail)
+    assert (shutdown.is_appending, set(sentinels.commands)) == (False, {PAUSE})
+
+
+@pytest.mark.parametrize(("role", "stays_s"), [("master", LINGER_S), ("slave", 0)])
+async def test_a_replica_that_was_just_promoted_stays_for_sentinels_that_have_gone(
+    role: str, stays_s: float, autojump_clock: MockClock
+) -> None:
+    class Leaving(FakeSentinels):
+        async def standing(self, **_: bool) -> Standing | None:
+            return None if self.drained else self.now
+
+    sentinels = Leaving(now=as_replica().now, infos={CONF.here: {"role": role}})
+    sentinels.name_master(OTHER)
+    await trio.sleep(60)
+    assert await seconds(sentinels) == pytest.approx(stays_s, abs=0.9)
+
+
+async def test_a_stop_neither_replaces_an_operators_drain_nor_drains_another_server(autojump_clock: MockClock) -> None:
+    sentinels, replicas = as_replica(), (evolve(FOLLOWER, address=THIRD), evolve(FOLLOWER, address=ME, drained=True))
+    sentinels.now = evolve(sentinels.now, replicas=replicas)
+    await trio.sleep(60)
+    assert await seconds(sentinels) >= TOGETHER_S
+    assert not sentinels.drained
+
+
+async def test_a_server_ends_only_its_own_drain(autojump_clock: MockClock) -> None:
+    class Draining(FakeSentinels):
+        async def drained_by_serve(self) -> list[Address]:
+            return [OTHER, ME]
+
+    await end_drain(sentinels := Draining(), CONF)
+    assert sentinels.orders == [f"RETURN {ME} REASON the server has stopped"]
