@@ -171,7 +171,7 @@ class Relayed:
     def __init__(self, nursery: trio.Nursery, monkeypatch, given: list[Address] = SENTINELS) -> None:
         self.master, self.sentinels = Master(), {one: Sentinel(one) for one in SENTINELS}
         self.network = Network(nursery, monkeypatch, {CONF.here: self.master, HERE: self.master, **self.sentinels})
-        self.access, self.log = Access(user="relay", password="secret"), []
+        self.access, self.log = Access(user="relay", password="secret", timeout_s=0.1), []
         reactor = eager_reactor.EagerReactor()
         reactor.sockets, reactor.stopwatch_s = self.network, trio.current_time
         monkeypatch.setattr(eager_reactor, "WAIT_S", 0)

@@ -63,6 +63,17 @@ def test_confirmations_for_another_master_end_the_term(changed):
     assert Server().answer(changed + PUBLISHED, 2) == [NOT_MASTER]
 
 
+@pytest.mark.parametrize(
+    "changed", [state(role="slave"), state(replid="b"), state(replid="")], ids=["role", "ID", "none"]
+)
+def test_a_check_that_finds_another_master_ends_the_term(changed):
+    server = Server()
+    server.barriers.check()
+    server.answer(state() + PUBLISHED, 1)
+    server.barriers.received(changed)
+    assert server.results == [NOT_MASTER]
+
+
 def test_a_barrier_is_confirmed_by_its_last_byte():
     server, replies = Server(), state() + PUBLISHED + resp.integer(2)
     for byte in replies:
@@ -96,6 +107,7 @@ def test_nothing_is_confirmed_after_a_failure(fail):
 def test_only_replicas_that_are_still_there_get_more_time_with_each_attempt(good, waits_s):
     server = Server()
     for wait_s in waits_s:
+        server.sent = b""
         server.answer(state(good=good) + PUBLISHED, 1)
         assert server.sent.endswith(resp.bulks(["WAIT", 2, 1000 * wait_s]))
 

@@ -172,6 +172,7 @@ async def test_a_power_failure_just_after_a_full_resynchronisation_is_detected(s
         os.utime(resync_file(server.conf), (0, 0))
     await server.watch()
     assert server.restarts_complete()
+    assert server.restarts_complete(), "also after a crash during the start"
     server.resynchronise()
     assert not server.restarts_complete()
     resync_file(server.conf).unlink()

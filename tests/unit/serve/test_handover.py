@@ -10,6 +10,7 @@ from attrs import define, evolve, field
 from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
+from trio_sentinel.client.connection import CLOSED, NoAnswer
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.handover import LED_S, hand_over
 from trio_sentinel.serve.rules import Replica
@@ -148,6 +149,23 @@ async def test_a_forced_failover_waits_for_the_last_write_before_the_pause(
     sentinels.now = evolve(sentinels.now, replicas=(FOLLOWER, evolve(FOLLOWER, address=THIRD, **second)))
     sentinels.obey = knowing(sentinels, FORCED)
     assert await seconds(sentinels) == pytest.approx(forced_at_s, abs=0.05)
+    assert sentinels.told.named == OTHER
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+async def test_a_master_that_has_stopped_answering_is_replaced(is_paused: bool, autojump_clock: MockClock) -> None:
+    class Hanging(FakeSentinels):
+        async def tell(self, server: Address, *words: str) -> None:
+            if not is_paused:
+                raise NoAnswer(server, CLOSED)
+
+        async def info(self, server: Address) -> dict[str, str] | None:
+            return None if server == CONF.here else await super().info(server)
+
+    sentinels = Hanging()
+    sentinels.obey = knowing(sentinels, FORCED)
+    with trio.move_on_after(5):
+        await seconds(sentinels)
     assert sentinels.told.named == OTHER
 
 

@@ -10,7 +10,7 @@ from tests.unit.serve.relayed import CONF, ELSEWHERE, HERE, LOOPBACK, OK, PUBLIC
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.servers.durable.originals import DEFAULTS
-from trio_sentinel.runtime.sockets.transport import CHUNK
+from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER
 from trio_sentinel.serve.relay import tunnels
 from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
 from trio_sentinel.wire import barrier, relay_probe, resp
@@ -90,6 +90,7 @@ async def test_idle_clients_add_nothing_to_the_replication_stream(relay, autojum
     offset = relay.master.offset
     await trio.sleep(1.5)
     assert (relay.master.offset, relay.log) == (offset, [])
+    assert relay.master.subscribers, "a subscription has no time limit"
 
 
 # ---------------------------------------------------------------- the end of a term
@@ -119,6 +120,14 @@ async def test_held_replies_end_with_their_term_and_the_next_one_serves_new_clie
     assert await new.read() == OK
     for client in (idle, later, first):
         assert (await client.read(), client.is_closed) == (b"", True)
+
+
+async def test_a_connection_that_is_being_opened_ends_with_its_term(relay, autojump_clock):
+    client, _ = relay.connect(), await relay.client()
+    client.socket.send(b"SET late 1\r\n")
+    relay.master.role = "slave"
+    send_fin(relay.master.sessions[0].stream.socket)
+    assert (await client.read(after_s=0.1), client.is_closed, "late" in relay.master.keys) == (b"", True, False)
 
 
 async def test_idle_clients_of_a_demoted_master_are_disconnected(relay, autojump_clock):
@@ -174,7 +183,11 @@ async def test_a_new_client_waits_for_a_master_that_is_nearly_ready(relay, autoj
     setattr(relay.master, name, value)
     assert await client.ask("SET a 1") + await client.read(after_s=0.5) == b""
     setattr(relay.master, name, usual)
-    assert await client.read(after_s=0.3) == OK
+    relay.master.replicate_to(1)
+    await trio.sleep(0.3)
+    assert not relay.master.keys, "its first barrier is not confirmed yet"
+    relay.master.replicate_to(2)
+    assert await client.read() == OK
 
 
 @pytest.mark.xfail(reason="The relay learns a sentinel's peers only in its first term, and counts them as unreachable")
@@ -269,10 +282,10 @@ async def test_the_last_replies_of_a_connection_await_their_barriers_too(relay, 
     await client.ask("QUIT" if quits else "SET a 1")
     if not quits:
         send_fin(client.socket)
-    assert await client.read() == b""
+    assert await client.read(after_s=0.9) == b""  # by now, the relay looks for abandoned requests
     for is_last in (False, True):
         relay.master.acknowledge(2)
-        assert (await client.read(), client.is_closed) == (OK, is_last)
+        assert (await client.read(after_s=0.1), client.is_closed) == (OK, is_last)
 
 
 async def test_the_server_sees_a_silent_client_come_and_go(relay, autojump_clock):
@@ -300,10 +313,19 @@ async def test_a_slow_reader_gets_a_large_reply_from_a_small_buffer(relay, autoj
     monkeypatch.setattr(tunnels, "TOTAL_BYTES", total_bytes)
     relay.master.keys["large"], other, client = LARGE, await relay.client(), await relay.client()
     await client.send(b"GET large\r\nQUIT\r\n")
-    assert 0 < relay.counters.buffered_bytes <= min(total_bytes, tunnels.TUNNEL_BYTES) + CHUNK
+    assert 0 < relay.counters.buffered_bytes <= min(total_bytes + CHUNK, HIGH_WATER)
     assert await other.ask("SET a 1") + await other.ask("SET b 1") == OK * 2
     assert await client.read() == resp.bulk(LARGE) + OK
     assert (client.is_closed, relay.counters.buffered_bytes) == (True, 0)
+
+
+async def test_no_part_of_a_large_reply_overtakes_its_barrier(relay, autojump_clock):
+    relay.master.keys["large"], client = LARGE, await relay.client_with_held_reply()
+    assert await client.ask("GET large") == b""
+    for part in (OK, resp.bulk(LARGE)[: relay.counters.buffered_bytes]):
+        relay.master.acknowledge(2)
+        received = await client.read()
+        assert received and part.startswith(received)
 
 
 async def test_a_confirmed_reply_is_delivered_whole_after_the_end_of_its_term(relay, autojump_clock):
@@ -313,13 +335,15 @@ async def test_a_confirmed_reply_is_delivered_whole_after_the_end_of_its_term(re
     assert await client.read() == resp.bulk(LARGE[:220_000])
 
 
-async def test_a_large_request_waits_in_its_client_while_the_server_is_busy(relay, autojump_clock):
+@pytest.mark.parametrize("since_s", [0, 1.1], ids=["forwarded", "held back"])
+async def test_a_large_request_waits_in_its_client_while_the_server_is_busy(relay, autojump_clock, since_s):
     client = await relay.client()
     relay.master.is_frozen = True
+    await trio.sleep(since_s)
     rest = await client.send(resp.bulks(["SET", "large", LARGE]))
     assert rest
     relay.master.is_frozen = False
-    await trio.sleep(0.1)
+    await trio.sleep(0.2)
     await client.send(rest)
     assert (await client.read(), relay.master.keys["large"] == LARGE) == (OK, True)
 

@@ -188,6 +188,14 @@ class Unanswering(FakeSentinels):
         await trio.lowlevel.checkpoint()
 
 
+async def test_a_replica_that_does_not_answer_is_of_no_use_to_its_master(autojump_clock: MockClock) -> None:
+    replicas = (evolve(FOLLOWER, address=ME), Replica(address=THIRD, full_sync=True))
+    sentinels = Unanswering(now=Standing(address=OTHER, durable=1, replicas=replicas))
+    sentinels.name_master(OTHER)
+    with trio.fail_after(TOGETHER_S / 2):
+        await seconds(sentinels)
+
+
 @pytest.mark.parametrize("kind", [Unanswering, FakeSentinels], ids=["saves its dump", "waits for replicas"])
 async def test_a_server_that_is_shutting_down_gets_no_further_signal(kind: type, autojump_clock: MockClock) -> None:
     sentinels = kind(infos={CONF.here: {"shutdown_in_milliseconds": "9000"}})
