@@ -282,3 +282,7 @@ def test_no_switchover_begins_in_the_silence_of_a_frozen_master() -> None:
     made.freeze(made.servers[0])
     made.advance(9)
     assert not happened(made, e.FailoverStarted)
+
+
+def test_every_relay_finds_the_configured_w_on_its_server() -> None:
+    assert {one.min_replicas for one in servers(deployment(durable_replicas=2))} == {2}

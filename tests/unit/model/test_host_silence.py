@@ -103,6 +103,10 @@ def test_a_new_connection_voids_the_misses_but_not_the_verdict(misses: int, is_d
     assert kit.master.s_down is is_down
 
 
+def test_the_result_for_a_server_that_was_removed_meanwhile_is_ignored() -> None:
+    assert not watching().hear(i.HostProbed(ServerLink("removed", MASTER), is_miss=True)).has(e.WentDown)
+
+
 def test_each_series_of_misses_begins_with_new_connection_attempts() -> None:
     kit, firsts = after_misses(0), []
     for kit.servers[MASTER].acknowledges in (False, False, True, False, False):

@@ -12,10 +12,9 @@ from types import SimpleNamespace
 import trio
 
 from trio_sentinel.runtime.sockets.poller import SystemSockets
-from trio_sentinel.runtime.sockets.transport import TCP_ESTABLISHED
 from trio_sentinel.wire import resp
 
-TCP_CLOSE_WAIT = 8
+TCP_ESTABLISHED, TCP_CLOSE_WAIT = 1, 8
 
 
 def without_threads(monkeypatch) -> None:
