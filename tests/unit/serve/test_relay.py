@@ -11,7 +11,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.servers.durable.originals import DEFAULTS
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER
-from trio_sentinel.serve.relay import tunnels
+from trio_sentinel.serve.relay import eager_reactor, tunnels
 from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
 from trio_sentinel.wire import barrier, relay_probe, resp
 
@@ -317,6 +317,30 @@ async def test_a_slow_reader_gets_a_large_reply_from_a_small_buffer(relay, autoj
     assert await other.ask("SET a 1") + await other.ask("SET b 1") == OK * 2
     assert await client.read() == resp.bulk(LARGE) + OK
     assert (client.is_closed, relay.counters.buffered_bytes) == (True, 0)
+
+
+@pytest.mark.parametrize("limit", ["TUNNEL_BYTES", "TOTAL_BYTES"])
+async def test_small_replies_count_towards_the_limits_too(relay, autojump_clock, monkeypatch, limit):
+    monkeypatch.setattr(tunnels, limit, 3 * len(OK))
+    client = await relay.client_with_held_reply()
+    for _ in range(9):
+        await client.ask("SET a 1")
+    assert relay.counters.buffered_bytes <= 4 * len(OK)
+    relay.master.replicate_to(2)
+    assert await client.read() == OK * 10
+
+
+async def test_replies_get_their_barrier_even_if_the_reactor_has_no_time_to_spare(relay, autojump_clock, monkeypatch):
+    monkeypatch.setattr(eager_reactor, "TURN_S", 0)
+    assert await relay.connect().ask("SET a 1") == OK
+
+
+async def test_a_value_that_looks_like_the_probe_is_forwarded(relay, autojump_clock):
+    client, value = await relay.client(), relay_probe.REQUEST.strip()
+    await client.send(resp.bulks(["SET", "a", value]).removesuffix(relay_probe.REQUEST))
+    await relay.master.announce_switchover()
+    await client.send(relay_probe.REQUEST)
+    assert await client.read(after_s=1) == OK
 
 
 async def test_no_part_of_a_large_reply_overtakes_its_barrier(relay, autojump_clock):

@@ -6,6 +6,8 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from trio_sentinel.client.access import Access
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve.relay import term as terms
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.tunnels import Tunnels
@@ -32,3 +34,11 @@ async def test_a_drain_holds_back_requests_only_in_its_own_term(monkeypatch, aut
     with term._scope, trio.move_on_after(terms.HOLD_S / 2):
         await term._drain_for_switchovers()
     assert tunnels.holds_requests is not has_ended
+
+
+async def test_a_term_waits_for_a_slow_tls_handshake(autojump_clock):
+    reactor = SimpleNamespace(dial=lambda *place, **options: None)
+    term = terms.Term(reactor, None, Address("127.0.0.1", 6379), Access, None, print)
+    with trio.move_on_after(5):
+        await term.run()
+    assert (term.why, term.denial) == ("", "")
