@@ -414,6 +414,16 @@ async def test_a_rotation_of_the_password_causes_no_switchover(relay, autojump_c
     assert await probe(relay) == relay_probe.USABLE
 
 
+@pytest.mark.parametrize(
+    ("is_serving", "error", "is_usable"), [(True, "NOAUTH", True), (False, "NOAUTH", False), (True, "NOPERM", False)]
+)
+async def test_an_open_connection_makes_up_only_for_a_password(relay, autojump_clock, is_serving, error, is_usable):
+    if is_serving:
+        await relay.client()
+    relay.master.errors["SSUBSCRIBE"] = error
+    assert await probe(relay) == (relay_probe.USABLE if is_usable else relay_probe.DENIED)
+
+
 @pytest.mark.parametrize(("error", "answer"), [("NOPERM", relay_probe.DENIED), ("BUSY", relay_probe.USABLE)])
 async def test_the_first_probe_reports_a_denied_barrier(relay, autojump_clock, error, answer):
     client, sentinel = await relay.client(), relay.connect()

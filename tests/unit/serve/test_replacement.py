@@ -1,6 +1,7 @@
 """When the relay gives up a master whose barriers are late."""
 
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 import trio
@@ -32,6 +33,8 @@ SWITCHED = [Contact(name, names_another=True) for name in "ab"]
         pytest.param(Quorum(3, 5, 0.5), [HERE, silent(2), silent(2)], ISOLATED, id="host detection"),
         pytest.param(Quorum(3, 5, 0.5), [HERE, BUSY, BUSY], "", id="busy sentinels on living hosts"),
         pytest.param(Quorum(3, 5), [HERE, silent(0), SWITCHED[0]], "", id="one is outdated"),
+        pytest.param(Quorum(3), [HERE, silent(1.5), silent(1.5)], "", id="unknown settings"),
+        pytest.param(Quorum(3, 5), [HERE, silent(6), SWITCHED[0]], ISOLATED, id="one has switched, one is silent"),
         pytest.param(Quorum(3, 5), [HERE, *SWITCHED], REPLACED, id="a failover"),
     ],
 )
@@ -70,3 +73,13 @@ async def test_the_peers_of_the_given_sentinel_decide(
     with trio.move_on_after(6.5):
         found = await replacement.wait()
     assert (found, trio.current_time()) == (verdict, pytest.approx(after_s, abs=0.3))
+
+
+async def test_a_dns_failure_does_not_make_the_master_look_replaced(nursery, monkeypatch, autojump_clock):
+    Network(nursery, monkeypatch, {one: Sentinel(one) for one in SENTINELS})
+    replacement = Replacement("mymaster", CONF, SENTINELS, Access())
+    nursery.start_soon(replacement.read_settings)
+    await settle()
+    monkeypatch.setattr(module, "is_here", AsyncMock(return_value=False))
+    with trio.move_on_after(1):
+        pytest.fail(await replacement.wait())
