@@ -35,6 +35,7 @@ def server(deployment: Deployment, nursery: trio.Nursery, tmp_path: Path) -> Ser
 
 async def reported(server: Server, after_s: float = 0.3) -> Applied | None:
     await trio.sleep(after_s)
+    await trio.testing.wait_all_tasks_blocked()  # a poll may be due at the same instant
     return server.title.applied
 
 
