@@ -154,3 +154,8 @@ async def test_a_write_that_follows_the_reply_is_after_the_checkpoint(
     with trio.move_on_after(PERIOD_S / 2):
         await record_checkpoints(conf, ACCESS)
     assert places(conf) == [len(WRITE)]
+
+
+def test_the_temporary_file_of_a_killed_server_does_not_end_the_checkpoints(tmp_path: Path) -> None:
+    (tmp_path / "temp-a.aof.incr").touch()
+    assert recorded(files(tmp_path, WRITE)).size == len(WRITE)
