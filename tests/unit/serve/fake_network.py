@@ -62,6 +62,7 @@ class Process:
                 while (request := reader.next(False)) is not None:
                     words = [*map(resp.decode, request)]
                     self.commands.append(command := " ".join(words))
+                    assert len(self.commands) < 5000, "a busy loop, in which the virtual clock would never advance"
                     error = next((text for start, text in self.errors.items() if command.startswith(start)), "")
                     await stream.send_all(resp.error(error) if error else await self.answer(session, *words))
         self.sessions.remove(session)

@@ -181,7 +181,7 @@ async def test_a_power_failure_just_after_a_full_resynchronisation_is_detected(s
 
 async def test_a_full_resynchronisation_that_begins_during_a_check_is_detected(server, autojump_clock):
     server.after_info = server.resynchronise
-    await server.watch()
+    await server.watch(0.1)
     assert not server.restarts_complete()
 
 
