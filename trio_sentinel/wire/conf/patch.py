@@ -102,8 +102,6 @@ class _Edits:
             return None
         for line, content in self.changed.items():
             lines[places[line]] = content
-        if not self.replaced:  # as for a vote: no line was emptied or added
-            return lines
         more: list[bytes] = []
         for gone, come in self.replaced:
             free = sorted(places[line] for line in gone)
