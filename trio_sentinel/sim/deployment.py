@@ -170,10 +170,11 @@ class Deployment:
             down_after_ms=round(down_s * 1000),
             failover_timeout_ms=round(failover_s * 1000),
         )
-        self._sentinel_hosts: dict[str, str] = {}
+        self._sentinels: dict[str, SimSentinel] = {}
         for n in range(sentinels):
-            host = self._sentinel_hosts[f"s{n + 1}"] = SENTINEL_HOST.format(n + 1)
-            self.cluster.add_sentinel(host, {name: master.address}, self.settings, stock=flavours[n])
+            self._sentinels[f"s{n + 1}"] = self.cluster.add_sentinel(
+                SENTINEL_HOST.format(n + 1), {name: master.address}, self.settings, stock=flavours[n]
+            )
         self._writer = (RelayedWriter if relay else Writer)(self.cluster, name, 100, [], host=CLIENT_HOST)
         self._writing = False
         self._began_ms = self.cluster.world.now_ms
@@ -189,7 +190,7 @@ class Deployment:
     @property
     def cluster(self) -> Cluster:
         """The simulated processes themselves, for what this class does not offer."""
-        self._time.catch_up()  # every method reaches the processes through here
+        self._time.catch_up()  # every method reaches the processes through here, or through `_sentinel`
         return self._cluster
 
     @property
@@ -246,7 +247,7 @@ class Deployment:
     @property
     def sentinels(self) -> tuple[str, ...]:
         """The sentinels' names."""
-        return tuple(self._sentinel_hosts)
+        return tuple(self._sentinels)
 
     @property
     def master(self) -> Address:
@@ -418,7 +419,8 @@ class Deployment:
 
     def _sentinel(self, name: str) -> SimSentinel:
         require(name in self.sentinels, f"{name!r} is not one of the sentinels {', '.join(self.sentinels)}")
-        return self.cluster.sentinels[self._sentinel_hosts[name]]
+        self._time.catch_up()
+        return self._sentinels[name]
 
     def _host(self, place: Place) -> str:
         return CLIENT_HOST if place == CLIENT else self._process(place).address.host

@@ -294,8 +294,10 @@ def integer(value: int) -> bytes:
 
 def bulk(value: bytes | str | int) -> bytes:
     """A bulk string; a number is written in decimal digits."""
-    if not isinstance(value, bytes):
-        value = encode(value) if isinstance(value, str) else b"%d" % value
+    if isinstance(value, str):  # the usual case
+        value = encode(value)
+    elif not isinstance(value, bytes):
+        value = b"%d" % value
     return b"$%d\r\n%b\r\n" % (len(value), value)
 
 

@@ -51,7 +51,7 @@ async def test_a_start_without_the_packages_says_what_to_install(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(start, "PACKAGES", ("no_such_package", "trio"))
-    with pytest.raises(StartupError, match=r"not installed.* -m pip install no_such_package$"):
+    with pytest.raises(StartupError, match=r"trio-sentinel\[web\].* -m pip install no_such_package$"):
         async with open_port(tmp_path):
             pass
 

@@ -149,7 +149,8 @@ def _run_master_timer(s: Situation, timer: MasterObservation) -> Millis:
     timer.rules_due_ms = NEVER_MS
     if s.state.tilt_since_ms is None:
         for due in (liveness.due, election.due, durable.due, failover.due, member_expiry.due, switchover.due):
-            timer.rules_due_ms = min(timer.rules_due_ms, *due(s, master), NEVER_MS)
+            for due_ms in due(s, master):  # most have none
+                timer.rules_due_ms = min(timer.rules_due_ms, due_ms)
     return timer.rules_due_ms
 
 
