@@ -108,6 +108,7 @@ def test_the_manifest_follows_the_schemas_of_kubernetes() -> None:
     check(manifest())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [EVERYTHING, HARDLY_ANYTHING], ids=["everything", "hardly anything"])
 def test_all_that_the_chart_can_make_follows_the_schemas_of_kubernetes(options: tuple[str, ...]) -> None:
     documents = rendered(*options)
@@ -116,6 +117,7 @@ def test_all_that_the_chart_can_make_follows_the_schemas_of_kubernetes(options: 
     assert {one["metadata"]["labels"].get("owner") for one in documents} == {"us" if options is EVERYTHING else None}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("values", "confirmations"),
     [
@@ -140,6 +142,7 @@ def test_the_values_choose_durable_mode_and_salvage_is_always_on(values: str, co
     assert "appendonly yes" in files["valkey.conf"].splitlines()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("values", "listens", "is_used"),
     [
@@ -163,6 +166,7 @@ def test_only_a_chosen_durable_setup_points_to_the_relay(values: str, listens: b
     assert (detect.host_after, detect.wait_for_fence) == (0.5, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("values", "has_port"),
     [
@@ -261,6 +265,7 @@ def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores
     assert [one["readinessProbe"]["initialDelaySeconds"] for one in (old, new)] == [35, 0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("values", "text"),
     [
@@ -308,6 +313,7 @@ def test_the_sentinels_may_touch_only_what_they_need() -> None:
     assert unnamed == [{"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["create"]}]
 
 
+@pytest.mark.long
 def test_check_finds_the_configuration_of_the_sentinels_valid(tmp_path: Path) -> None:
     (found,) = (document["data"] for document in manifest() if document["kind"] == "ConfigMap")
     for name in ("sentinel.conf", "sentinel.toml"):
@@ -337,6 +343,7 @@ def test_a_sentinel_may_take_minutes_to_start() -> None:
     assert probe["periodSeconds"] * probe["failureThreshold"] >= 300
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("values", "failures"),
     [

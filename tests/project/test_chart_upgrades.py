@@ -105,6 +105,7 @@ def test_an_upgrade_is_safe_or_refused(
     assert (status == 0) if refusal is None else (status != 0 and refusal in output), output
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after", "has_port", "note"),
     [
@@ -126,6 +127,7 @@ def test_an_upgrade_changes_the_sentinels_ports_only_on_request_and_says_what_re
     assert ("port: 29379" in output, "sentinel_port" in output) == (has_port, has_port)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after", "flushes"),
     [

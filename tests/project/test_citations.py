@@ -79,6 +79,7 @@ def test_every_cited_place_exists() -> None:
     assert not wrong, "\n".join(wrong)
 
 
+@pytest.mark.long
 def test_no_citation_has_the_old_form() -> None:
     old = found(old_forms)
     assert not old, "\n".join(old)

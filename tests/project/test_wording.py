@@ -38,6 +38,7 @@ def examined(node: ast.expr) -> list[ast.expr]:
     return []
 
 
+@pytest.mark.long
 def test_no_code_parses_a_sentence(modules: dict[str, ast.Module]) -> None:
     found = [
         place
@@ -68,6 +69,7 @@ def rows(node: ast.expr, before: dict[str, ast.expr]) -> Iterator[object]:
         yield getattr(getattr(wording, node.value.id), node.attr)
 
 
+@pytest.mark.long
 def test_each_rule_supplies_the_fields_of_its_row(modules: dict[str, ast.Module]) -> None:
     """Some rows are needed only in a rare emergency, which is no time for a KeyError. A note may use the fields that
     its reason has, so those are listed."""

@@ -10,7 +10,7 @@ import pytest
 from tests.lab.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import DEFAULT
 
-pytestmark = [pytest.mark.real, pytest.mark.ours_only]
+pytestmark = [pytest.mark.real, pytest.mark.ours_only, pytest.mark.long]
 
 NEVER_MS = 3_600_000
 """With this `down-after-milliseconds` no test ends because of silence."""
@@ -30,7 +30,6 @@ def quorum(lab: Lab, master: DataServer, kinds: Sequence[Kind], crash_after: flo
     return sentinels
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("flavour", "kinds"),
     [

@@ -11,7 +11,7 @@ from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.servers import DEFAULT, FLAVOURS
 from tests.real.test_replica_choice import fall_behind
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.ours_only]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.ours_only, pytest.mark.long]
 
 OURS = [Kind.OURS] * 3
 NO_FAILOVER_MS = 600_000
@@ -62,7 +62,6 @@ def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour
     assert_replaced_after_start(lab, sentinels, servers)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("appendonly", ["no", "yes"])
 def test_restarted_sentinels_replace_a_master_that_lost_its_files_and_has_written(lab: Lab, appendonly: str) -> None:
     master, *replicas = servers = list(lab.trio_of_servers(DEFAULT))
@@ -83,7 +82,6 @@ def test_restarted_sentinels_replace_a_master_that_lost_its_files_and_has_writte
     assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = with_older_dump(lab, flavour)
@@ -97,7 +95,6 @@ def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavo
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: Flavour) -> None:
     """Each adds a DEL to the master's stream, together more than the write that it has lost."""
@@ -115,7 +112,6 @@ def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: 
     assert_replaced_after_start(lab, sentinels, servers)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour: Flavour) -> None:
     """Redis 8 restores it, and it is higher than what the master has lost."""
@@ -152,7 +148,6 @@ def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
 
 
-@pytest.mark.long
 def test_a_preferred_replica_that_lags_gets_the_master_after_it_has_caught_up(lab: Lab) -> None:
     master = lab.server()
     preferred, complete = lab.replicas_of(master, 10, 100)

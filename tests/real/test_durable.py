@@ -20,7 +20,7 @@ from tests.lab.harness.servers import DEFAULT, FLAVOURS, DataServer
 from trio_sentinel.model.values import Position
 from trio_sentinel.wire import marker
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
 BOTH = pytest.mark.parametrize("flavour", FLAVOURS, ids=lambda flavour: flavour.value)
 
@@ -62,7 +62,6 @@ def confirm(lab: Lab, server: DataServer, value: str) -> None:
     lab.wait_until(confirmed, "a replica confirms a write")
 
 
-@pytest.mark.long
 @BOTH
 def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) -> None:
     """No sentinel can act, and the servers synchronise without a delay."""
@@ -80,7 +79,6 @@ def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) 
     assert "replicaof" in master.conf()
 
 
-@pytest.mark.long
 @BOTH
 def test_a_master_that_a_switchover_has_promoted_restarts_detached(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = fenced(lab, flavour)
@@ -124,7 +122,6 @@ def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour:
     assert confirming.ask("GET", "key") == "confirmed"
 
 
-@pytest.mark.long
 def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     servers[1].deny("config|set")
@@ -136,7 +133,6 @@ def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None
 
 
 @BOTH
-@pytest.mark.long
 def test_a_file_that_cannot_be_rewritten_is_reported_by_every_sentinel(lab: Lab, flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)
     servers[0].conf_path.unlink()
@@ -174,7 +170,6 @@ def marker_of(server: DataServer) -> Position | None:
         return marker.parse(client.get(marker.KEY) or b"")
 
 
-@pytest.mark.long
 @BOTH
 def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = fenced(lab, flavour)
@@ -198,7 +193,6 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
     assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
 
 
-@pytest.mark.long
 def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None:
     servers, sentinels = fenced(lab, DEFAULT)
     servers[0].ask("ACL", "SETUSER", "default", "-eval")
@@ -212,7 +206,6 @@ def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None
     lab.wait_event(sentinels[0], "+switch-master")
 
 
-@pytest.mark.long
 def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
     """Silence looks like a partition. Before and after it, the same request gets the address."""
     (master, *replicas), (alone, *others) = fenced(lab, DEFAULT)
@@ -256,7 +249,6 @@ def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
     assert client.discover_master("mymaster") == ("127.0.0.1", master.port)
 
 
-@pytest.mark.long
 def test_the_discovery_port_of_a_minority_refuses_to_describe_its_fenced_master(lab: Lab) -> None:
     """Only an error makes node-redis ask another sentinel."""
     servers, second, relay = lab.trio_of_servers(), lab.ports.claim(), lab.ports.claim()
@@ -275,7 +267,6 @@ def test_the_discovery_port_of_a_minority_refuses_to_describe_its_fenced_master(
     assert not is_refused(alone.port)
 
 
-@pytest.mark.long
 def test_idle_clients_make_room_for_the_replicas_of_a_full_master(lab: Lab) -> None:
     """No write is refused, as behind a relay that holds requests back."""
     (master, *replicas), _ = fenced(lab, DEFAULT)

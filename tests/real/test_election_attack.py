@@ -98,6 +98,7 @@ def test_votes_of_another_epoch_elect_nobody(lab: Lab, peers: list[ScriptedPeer]
     assert asked <= own_votes, "it asked for votes in an epoch in which it had no attempt of its own"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "stock", [Kind.VALKEY, pytest.param(Kind.REDIS7, marks=pytest.mark.needs_redis7)], ids=lambda kind: kind.value
 )
@@ -112,6 +113,7 @@ def test_the_attack_elects_a_stock_sentinel_wrongly(lab: Lab, peers: list[Script
     assert votes_for(peers[0].id, epoch, peers) >= MAJORITY
 
 
+@pytest.mark.long
 @pytest.mark.ours_only
 def test_vote_that_cannot_be_saved_is_not_given(lab: Lab) -> None:
     """Stock votes, forgets it in a crash, and votes again for another candidate."""
@@ -141,6 +143,7 @@ def test_vote_that_cannot_be_saved_is_not_given(lab: Lab) -> None:
     assert sentinel.opinion(master.port, epoch + 1, "e" * 40)[1:] == ("*", epoch + 1)
 
 
+@pytest.mark.long
 @pytest.mark.ours_only
 def test_no_attempt_begins_without_a_disk(lab: Lab, peers: list[ScriptedPeer]) -> None:
     """An attempt needs a durable vote of its own: no vote may be asked for while none can be kept."""

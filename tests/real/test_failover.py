@@ -23,6 +23,7 @@ OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 needs_redis7 = pytest.mark.needs_redis7
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flavour", "fault"),
     [
@@ -128,6 +129,7 @@ def test_nobody_is_elected_without_majority(lab: Lab) -> None:
     assert lab.wait_agreement(sentinels, servers) == (servers[0], 0)
 
 
+@pytest.mark.long
 def test_sentinel_that_was_down_learns_the_new_master(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port))
@@ -148,6 +150,7 @@ def test_sentinel_that_was_down_learns_the_new_master(lab: Lab) -> None:
     assert absent.conf_values("sentinel", "config-epoch") == [f"mymaster {epoch}"]
 
 
+@pytest.mark.long
 def test_replica_that_was_led_astray_or_cut_off_is_brought_back(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port, failover_timeout_ms=2000))
@@ -173,6 +176,7 @@ def test_replica_that_was_led_astray_or_cut_off_is_brought_back(lab: Lab) -> Non
     assert lab.wait_agreement(sentinels, servers) == (new, epoch)
 
 
+@pytest.mark.long
 @pytest.mark.ours_only
 def test_short_down_after_does_not_fail_over_twice(lab: Lab) -> None:
     """Stock reconnects to a new master only after a ping period, and credits it with old reports of its being down.

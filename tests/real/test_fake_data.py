@@ -339,6 +339,7 @@ def test_a_start_from_an_append_only_file_gives_the_same_offset(both: SameOperat
     assert simulated == real
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", [Persistence.RDB, Persistence.AOF], ids=lambda mode: mode.value)
 def test_keys_that_expire_in_a_file_leave_the_same_data_and_info(both: SameOperations, mode: Persistence) -> None:
     with_one_write(both, mode)

@@ -15,6 +15,7 @@ NO_HURRY_S = 7.0
 """Longer than sentinels wait here before they order a server to follow."""
 
 
+@pytest.mark.long
 def test_server_of_others_at_the_address_of_a_replica_keeps_its_data_until_an_operator_says_otherwise(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port))

@@ -212,6 +212,7 @@ async def test_a_paused_write_is_refused_before_its_client_is_disconnected(
                 assert b"".join([data async for data in client]).startswith(b"-READONLY")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("at_once", [False, True])
 async def test_a_master_hands_over(tmp_path: Path, ports: PortClaims, at_once: bool) -> None:
     port, other_port = ports.claim(), ports.claim()

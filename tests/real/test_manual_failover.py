@@ -8,7 +8,7 @@ from tests.lab.harness.lab import Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.stories import check_one_failover, leader_of, master_text
 from tests.lab.harness.writer import Writer
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 
@@ -77,7 +77,6 @@ def test_coordinated_failover_needs_a_majority(lab: Lab) -> None:
     ("failure", "last_event", "address_is_new"),
     [("crash-after-election", "+elected-leader", False), ("crash-after-promotion", "+promoted-slave", True)],
 )
-@pytest.mark.long
 def test_simulated_crash_of_the_leader(lab: Lab, failure: str, last_event: str, *, address_is_new: bool) -> None:
     """It exits with 99 at that point; the others finish what it began or do it again."""
     servers = lab.trio_of_servers()

@@ -60,6 +60,7 @@ def fail_over_led_by(leader: Sentinel, lab: Lab, sentinels: Sequence[Sentinel], 
     assert lab.wait_agreement(sentinels, servers) == (new, epoch)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("kinds", "flavour"), QUORUMS)
 def test_mixed_quorum_fails_over_whoever_leads(lab: Lab, kinds: list[Kind], flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)

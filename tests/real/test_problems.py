@@ -84,6 +84,7 @@ async def check_coredis(sentinel: Sentinel) -> None:
         assert (await finder.discover_primary(MASTER))[0] == LOOPBACK
 
 
+@pytest.mark.long
 def test_a_script_that_is_gone_is_noticed(lab: Lab, sentinel: Sentinel, tmp_path: Path) -> None:
     script = tmp_path / "notify.sh"
     script.write_text("#!/bin/sh\n")
@@ -96,6 +97,7 @@ def test_a_script_that_is_gone_is_noticed(lab: Lab, sentinel: Sentinel, tmp_path
     wait_well(lab, sentinel)
 
 
+@pytest.mark.long
 def test_missing_file_descriptors_are_noticed(lab: Lab, sentinel: Sentinel) -> None:
     pid = sentinel.pid
     before = resource.prlimit(pid, resource.RLIMIT_NOFILE)

@@ -60,6 +60,7 @@ def fall_behind(lab: Lab, master: DataServer, lagging: DataServer, current: Data
     lab.wait_until(lambda: lagging.offset < current.offset, "the other replica answers and is behind")
 
 
+@pytest.mark.long
 def test_replica_with_the_better_offset_wins(lab: Lab) -> None:
     master, one_replica, other_replica = lab.trio_of_servers()
     # Without offsets the smaller run id would win: that one falls behind.

@@ -7,7 +7,7 @@ import pytest
 from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel, check
 from tests.lab.harness.stories import check_nothing_was_found, master_text, switch_text
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.long]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 UNKNOWN_ID = "c" * 40

@@ -10,6 +10,7 @@ from tests.lab.harness.servers import ALL_FLAVOURS, Flavour
 pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", ALL_FLAVOURS)
 def test_a_missing_right_is_noticed_and_the_server_stays_as_it_was(lab: Lab, flavour: Flavour) -> None:
     if Kind.OURS.runs_as is not Kind.OURS:

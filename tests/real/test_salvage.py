@@ -91,6 +91,7 @@ def replay(path: str, server: DataServer, *options: str) -> None:
     assert b"\n-" not in replies
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_loss_is_reported_without_any_setting_and_survives_a_restart(lab: Lab, flavour: Flavour) -> None:
     master, replica = pair(lab, flavour)
@@ -161,6 +162,7 @@ def test_every_acknowledged_write_of_a_master_that_wakes_is_salvaged_by_several_
     assert master.follows(replica)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_past_the_backlog_the_snapshot_is_kept(lab: Lab, flavour: Flavour) -> None:
     master, replica = pair(lab, flavour)
@@ -180,6 +182,7 @@ def test_past_the_backlog_the_snapshot_is_kept(lab: Lab, flavour: Flavour) -> No
     lab.wait_until(lambda: reader.ask("DBSIZE") == 5001, "the snapshot has all keys")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_of_a_snapshot_above_the_limit_the_end_of_the_backlog_is_kept(lab: Lab, flavour: Flavour) -> None:
     master, replica = pair(lab, flavour)
@@ -196,6 +199,7 @@ def test_of_a_snapshot_above_the_limit_the_end_of_the_backlog_is_kept(lab: Lab, 
     assert (replica.ask("GET", "order5999"), replica.ask("GET", "order0")) == (VALUE, None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_replica_that_was_ahead_of_the_promoted_one_is_salvaged(lab: Lab, flavour: Flavour) -> None:
     master, behind = pair(lab, flavour)
@@ -261,6 +265,7 @@ def test_in_durable_mode_unconfirmed_writes_of_a_detached_server_are_salvaged(la
     assert master.ask("CONFIG", "GET", "min-replicas-to-write")[1] == "1"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 @pytest.mark.parametrize("permission", ["psync", "client|pause"])
 def test_a_missing_permission_is_named_and_the_old_master_is_demoted(
@@ -295,6 +300,7 @@ def slow_salvage(lab: Lab, flavour: Flavour, timeout_s: int) -> tuple[DataServer
     return master, replica, sentinel
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_new_master_serves_during_a_salvage_which_ends_at_its_deadline(lab: Lab, flavour: Flavour) -> None:
     master, replica, sentinel = slow_salvage(lab, flavour, 4)
@@ -304,6 +310,7 @@ def test_the_new_master_serves_during_a_salvage_which_ends_at_its_deadline(lab: 
     assert not any(sentinel.conf_path.with_name("salvage").iterdir())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_fence_ends_by_itself_when_the_sentinel_dies(lab: Lab, flavour: Flavour) -> None:
     master, _, sentinel = slow_salvage(lab, flavour, 4)
@@ -315,6 +322,7 @@ def test_the_fence_ends_by_itself_when_the_sentinel_dies(lab: Lab, flavour: Flav
     assert "min-" not in master.conf_path.read_text()
 
 
+@pytest.mark.long
 def test_a_salvage_gives_way_when_the_new_master_dies(lab: Lab) -> None:
     master, replica, sentinel = slow_salvage(lab, DEFAULT, 600)
     lab.wait_until(lambda: sentinel.master()["port"] == str(replica.port), "the failover has ended")
@@ -352,6 +360,7 @@ def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, line
     assert "Run trio-sentinel salvage" in loss["where"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_replay_with_once_can_be_interrupted_and_repeated(lab: Lab, flavour: Flavour) -> None:
     server = lab.server(flavour)
@@ -369,6 +378,7 @@ def test_a_replay_with_once_can_be_interrupted_and_repeated(lab: Lab, flavour: F
         assert server.ask("INCRBY", "a", "0") == 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_position_marker_is_neither_counted_nor_replayed(lab: Lab, flavour: Flavour) -> None:
     master, replica = pair(lab, flavour)

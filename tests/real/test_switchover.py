@@ -15,7 +15,7 @@ from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import ALL_FLAVOURS, FLAVOURS, DataServer
 from tests.lab.harness.writer import Writer
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 TRACES = ("replica-priority", "min-replicas-to-write", "maxclients")
@@ -39,7 +39,6 @@ def traces(servers: tuple[DataServer, ...]) -> list[list[object]]:
     return [[server.ask("CONFIG", "GET", name) for name in TRACES] for server in servers]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("flavour", ALL_FLAVOURS, ids=lambda flavour: flavour.value)
 def test_named_replicas_take_over_without_a_lost_write_and_without_a_trace(lab: Lab, flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)

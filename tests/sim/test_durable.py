@@ -279,6 +279,7 @@ def test_no_failover_while_the_replica_that_confirmed_is_away() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_rescue_accepts_the_loss() -> None:
     made, first, confirming, lagging = with_a_lagging_replica()
     made.kill(confirming.address)
@@ -353,6 +354,7 @@ def test_while_sentinels_differ_the_lowest_setting_counts() -> None:
     assert len(happened(made, e.FenceSet)) == before
 
 
+@pytest.mark.long
 def test_a_replica_that_refuses_to_attach_is_told_less_and_less_often() -> None:
     made = deployment()
     _, second, third = servers(made)
@@ -396,6 +398,7 @@ def test_a_published_master_that_awaits_its_replica_is_reported_as_an_outage() -
         assert found.step == f"Wait for {lagging.address} to synchronise with the master"
 
 
+@pytest.mark.long
 def test_a_person_decides_if_every_replica_has_priority_zero() -> None:
     made, first, confirming, lagging = with_a_lagging_replica()
     confirming.priority = lagging.priority = 0
@@ -405,6 +408,7 @@ def test_a_person_decides_if_every_replica_has_priority_zero() -> None:
     assert not happened(made, e.PromotionSent)
 
 
+@pytest.mark.long
 def test_a_restarted_replica_does_not_count_until_the_master_is_back() -> None:
     made, first, confirming, _ = with_a_lagging_replica()
     made.kill(first.address)
@@ -434,6 +438,7 @@ def test_a_replica_that_only_an_election_can_attach_is_not_awaited_during_a_paus
     assert report(made).next_step == "End the pause"
 
 
+@pytest.mark.long
 def test_a_pause_need_not_end_for_a_detached_replica_while_another_is_synchronising() -> None:
     made = deployment()
     override(made, Pause(master=made.name))
@@ -475,6 +480,7 @@ def test_replicas_do_not_copy_a_master_that_restarts_with_less(lost: dict) -> No
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", [Persistence.RDB, Persistence.AOF])
 @pytest.mark.parametrize("with_sentinels", [False, True])
 def test_a_cold_start_needs_no_operator(mode: Persistence, with_sentinels: bool) -> None:
@@ -514,6 +520,7 @@ def test_a_shutdown_that_begins_with_the_master_needs_no_operator() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("away_s", [0, 5])
 def test_append_only_files_are_compared_with_a_replica_that_kept_running(away_s: float) -> None:
     """One replica and the master restart, together or one after the other."""
@@ -563,6 +570,7 @@ def without_one_replica(**options) -> tuple[Deployment, FakeServer, FakeServer, 
     return made, first, second, third
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sentinels_restart", [False, True])
 def test_a_replica_that_others_have_passed_does_not_prevent_a_failover(sentinels_restart: bool) -> None:
     made, first, second, _ = without_one_replica()
@@ -576,6 +584,7 @@ def test_a_replica_that_others_have_passed_does_not_prevent_a_failover(sentinels
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_it_still_counts_for_the_fence() -> None:
     made, first, _, third = without_one_replica()
     made.partition([first.address, third.address])
@@ -587,6 +596,7 @@ def test_it_still_counts_for_the_fence() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_it_is_a_holder_again_when_it_is_back() -> None:
     made, first, second, third = without_one_replica()
     made.restart(third.address)
@@ -599,6 +609,7 @@ def test_it_is_a_holder_again_when_it_is_back() -> None:
     assert not happened(made, e.PromotionSent)
 
 
+@pytest.mark.long
 def test_a_replica_is_a_holder_once_the_master_hears_it_whatever_it_has_last_reported() -> None:
     made = deployment()
     first, _, third = servers(made)
@@ -680,6 +691,7 @@ def start(made: Deployment, *some: FakeServer) -> None:
         made.restart(place)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("longest", [0, 1, 2])
 def test_after_a_power_failure_the_longest_file_wins(longest: int) -> None:
     made = with_files()
@@ -691,6 +703,7 @@ def test_after_a_power_failure_the_longest_file_wins(longest: int) -> None:
     assert any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
+@pytest.mark.long
 def test_a_file_may_lack_the_marker_of_a_promotion_that_came_just_before_a_power_failure() -> None:
     made = with_files()
     first, *others = servers(made)
@@ -737,6 +750,7 @@ def test_without_serve_the_markers_decide() -> None:
     assert master(made) is second
 
 
+@pytest.mark.long
 def test_a_longer_file_of_an_older_epoch_loses() -> None:
     """The power fails just after a promotion, and the old master has many unconfirmed writes."""
     made = with_files()
@@ -758,6 +772,7 @@ def test_a_longer_file_of_an_older_epoch_loses() -> None:
     assert master(made) is not first
 
 
+@pytest.mark.long
 def test_after_a_power_failure_one_missing_server_is_awaited_for_a_limited_time() -> None:
     made = with_files()
     first, second, _ = servers(made)
@@ -767,6 +782,7 @@ def test_after_a_power_failure_one_missing_server_is_awaited_for_a_limited_time(
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_the_wait_for_a_missing_server_begins_when_the_others_answer() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -780,6 +796,7 @@ def test_the_wait_for_a_missing_server_begins_when_the_others_answer() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_after_a_power_failure_a_server_is_awaited_for_as_long_as_it_loads() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -795,6 +812,7 @@ def test_after_a_power_failure_a_server_is_awaited_for_as_long_as_it_loads() -> 
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_a_server_that_keeps_crashing_while_it_loads_is_not_awaited_forever() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -822,6 +840,7 @@ def test_the_writes_after_a_rewrite_count(monkeypatch: pytest.MonkeyPatch) -> No
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_the_masters_whole_file_wins_whatever_a_rewrite_has_left_to_count(monkeypatch: pytest.MonkeyPatch) -> None:
     made = with_files()
     first, *others = servers(made)
@@ -872,6 +891,7 @@ def test_a_longer_file_beats_the_masters_whole_one() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_a_running_replica_beats_the_masters_whole_file_if_it_has_more() -> None:
     made = with_files(crash_after_s=0.25)
     first, second, third = servers(made)
@@ -889,6 +909,7 @@ def test_a_running_replica_beats_the_masters_whole_file_if_it_has_more() -> None
     assert master(made) is third
 
 
+@pytest.mark.long
 def test_a_replica_that_waits_for_its_snapshot_does_not_prevent_a_failover() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -902,6 +923,7 @@ def test_a_replica_that_waits_for_its_snapshot_does_not_prevent_a_failover() -> 
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("returns", [True, False])
 def test_a_replica_that_caught_up_behind_a_partition_is_not_overwritten(returns: bool) -> None:
     made = with_files(down_after_s=5)
@@ -925,6 +947,7 @@ def test_a_replica_that_caught_up_behind_a_partition_is_not_overwritten(returns:
     assert master(made).has(writes[-1]) if returns else happened(made, e.PromotionSent) == []
 
 
+@pytest.mark.long
 def test_two_hosts_lose_power_and_one_returns() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -935,6 +958,7 @@ def test_two_hosts_lose_power_and_one_returns() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_a_master_that_rejects_the_sentinels_is_awaited_after_a_power_failure_of_the_others() -> None:
     made = with_files()
     first, *others = servers(made)
@@ -946,6 +970,7 @@ def test_a_master_that_rejects_the_sentinels_is_awaited_after_a_power_failure_of
     assert happened(made, e.PromotionSent) == []
 
 
+@pytest.mark.long
 def test_a_retired_replica_is_forgotten_instead_of_a_rescue() -> None:
     made = deployment(replicas=3)
     first, *_, retired = servers(made)
@@ -961,6 +986,7 @@ def test_a_retired_replica_is_forgotten_instead_of_a_rescue() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
     made = with_files()
     first, second, third = servers(made)
@@ -983,6 +1009,7 @@ def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
     assert second.accepts_writes and second.has(written)
 
 
+@pytest.mark.long
 def test_empty_holders_wait_for_a_superseded_replica() -> None:
     made, first, second, third = without_one_replica()
     for server in (first, second):
@@ -995,6 +1022,7 @@ def test_empty_holders_wait_for_a_superseded_replica() -> None:
     made.advance_until(lambda: third.accepts_writes)
 
 
+@pytest.mark.long
 def test_a_sentinel_that_never_saw_a_superseded_replica_counts_it_for_the_fence() -> None:
     made = with_files()
     first = master(made)
@@ -1013,6 +1041,7 @@ def test_a_sentinel_that_never_saw_a_superseded_replica_counts_it_for_the_fence(
     assert not happened(made, e.PromotionSent)
 
 
+@pytest.mark.long
 def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     made = with_files()
     old = [one.copy() for one in servers(made)]
@@ -1027,6 +1056,7 @@ def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     assert not any(one.accepts_writes for one in servers(made))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("phase_s", [0, 0.3, 0.6, 0.9, 1.5])
 def test_a_running_replica_that_lags_loses_to_the_files_of_two_crashed_servers(phase_s: float) -> None:
     made = with_files()
@@ -1043,6 +1073,7 @@ def test_a_running_replica_that_lags_loses_to_the_files_of_two_crashed_servers(p
     assert not any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("marker", [None, Position(0, 1)], ids=["evicted", "restored"])
 def test_the_higher_marker_of_a_superseded_file_does_not_count(marker: Position | None) -> None:
     made, first, second, third = without_one_replica()
@@ -1086,6 +1117,7 @@ def test_a_file_wins_by_its_count_over_a_running_replica_that_lags(monkeypatch: 
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seen", "away_s"), [(False, 0), (True, 90), (False, 90)])
 def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(seen: bool, away_s: float) -> None:
     made, first, confirming, _ = with_a_lagging_replica()
@@ -1107,6 +1139,7 @@ def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(seen:
     assert not happened(made, e.PromotionSent)
 
 
+@pytest.mark.long
 def test_without_saved_processes_a_short_uptime_reveals_a_restart() -> None:
     """As after an upgrade from a version that saved none."""
     with mock.patch.object(membership, "processes", return_value=()):
@@ -1131,6 +1164,7 @@ def test_the_masters_whole_file_wins_over_a_replica_whose_offset_is_only_message
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_no_file_is_chosen_before_all_markers_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
     made = with_files()
     lose_power(made, servers(made)[1])
@@ -1140,6 +1174,7 @@ def test_no_file_is_chosen_before_all_markers_are_read(monkeypatch: pytest.Monke
     assert not any(one.accepts_writes for one in servers(made))
 
 
+@pytest.mark.long
 def test_a_sentinel_that_has_missed_the_return_of_a_replica_counts_it_as_its_peers_do() -> None:
     made, first, second, third = without_one_replica()
     made.advance(60)
@@ -1168,6 +1203,7 @@ def test_a_promotion_raises_the_epoch_above_that_of_a_restored_marker() -> None:
     assert master(made).data.marker.epoch == 51
 
 
+@pytest.mark.long
 def test_where_markers_have_stopped_the_count_of_an_older_master_does_not_win(monkeypatch: pytest.MonkeyPatch) -> None:
     made = with_files()
     first, *others = servers(made)
@@ -1204,6 +1240,7 @@ def test_restarted_sentinels_know_that_a_detached_master_is_intact() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_an_election_that_keeps_the_master_attaches_every_server_that_it_has_compared() -> None:
     """Else that server is a reason for the next election, which interrupts the resynchronisations of the others."""
     result = run_options(draw(9500034, "durable"))
@@ -1258,6 +1295,7 @@ def test_a_dead_leader_leaves_no_server_detached() -> None:
     assert happened(made, e.MasterReinstated)
 
 
+@pytest.mark.long
 def test_a_leader_that_wakes_up_late_changes_nothing() -> None:
     made = deployment()
     leader = until_detached(made)
@@ -1297,6 +1335,7 @@ def test_only_a_leader_attaches_what_a_leader_has_detached() -> None:
     assert all(event.to != old.address for event in happened(made, e.ServerAttached))
 
 
+@pytest.mark.long
 def test_a_sentinel_that_has_missed_a_failover_attaches_no_unassigned_server() -> None:
     made = with_files()
     old, *others = servers(made)
@@ -1323,6 +1362,7 @@ def test_sentinels_that_have_lost_their_epochs_continue_above_those_of_the_serve
     assert made._sentinel("s1").master(made.name).config_epoch > 700
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("replicas", "confirmations"), [(2, 1), (4, 2)])
 @pytest.mark.parametrize("coordinated", [False, True])
 def test_a_manual_failover_is_a_switchover(replicas: int, confirmations: int, coordinated: bool) -> None:
@@ -1343,6 +1383,7 @@ def knows(made: Deployment, address: Address) -> bool:
     return address in made._sentinel("s1").master(made.name).replicas
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["forget", "reset"])
 def test_a_replica_is_not_forgotten_while_no_other_has_its_writes(how: str) -> None:
     made, _, confirming, _ = with_a_lagging_replica()
@@ -1362,6 +1403,7 @@ def test_a_replica_is_not_forgotten_while_no_other_has_its_writes(how: str) -> N
     assert not knows(made, confirming.address)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("epoch", [0, 1, 255, 256, 2**24 - 1, 2**24, 2**40 + 5])
 def test_an_epoch_is_read_back_from_its_address(epoch: int) -> None:
     made = Deployment(durable=1)
@@ -1370,6 +1412,7 @@ def test_an_epoch_is_read_back_from_its_address(epoch: int) -> None:
     assert [detach_address.detached_in(observed, max(0, epoch + off)) for off in (-3, 0, 3)] == [epoch] * 3
 
 
+@pytest.mark.long
 def test_only_a_replica_that_falls_behind_reports_lag_under_heavy_writes() -> None:
     """The master is asked for its offset every second, and an idle replica only every ten."""
     made, lags = deployment(latency_ms=(5, 10)), []

@@ -40,6 +40,7 @@ def test_a_restarted_master_does_not_copy_its_lagging_predecessor() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fsync_ms", [200, 1000, 2000])
 def test_a_slow_disk_is_written_before_the_pause(fsync_ms: int) -> None:
     """The leader may replace its silent connection once, and then repeats the command."""

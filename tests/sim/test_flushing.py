@@ -78,6 +78,7 @@ def with_replicas_that_lack_files():
     return made
 
 
+@pytest.mark.long
 def test_status_promises_what_the_weakest_server_keeps() -> None:
     made = with_files(flushes=True)
     assert report(made).promise == "flushed"
@@ -138,6 +139,7 @@ def test_after_a_proven_failover_no_text_suggests_that_confirmed_writes_are_miss
     assert happened(made, e.DataLossAssessed)[-1].loss.amount.endswith("the old master may have had later writes")
 
 
+@pytest.mark.long
 def test_without_flushing_that_choice_is_logged_as_a_guess() -> None:
     made = with_files()
     blackout(made)
@@ -146,6 +148,7 @@ def test_without_flushing_that_choice_is_logged_as_a_guess() -> None:
     assert "is guessed. It can lack at most the last second on 192.0.2.1:6379" in logged_choice(made)
 
 
+@pytest.mark.long
 def test_the_master_is_awaited_if_the_confirming_replica_had_no_file_yet() -> None:
     made = with_files(flushes=True)
     first, confirming, lagging = servers(made)
@@ -161,6 +164,7 @@ def test_the_master_is_awaited_if_the_confirming_replica_had_no_file_yet() -> No
     assert_recovers(made)
 
 
+@pytest.mark.long
 def test_the_master_is_awaited_if_the_other_files_cannot_be_compared() -> None:
     made = with_rewritten_replicas()
     assert not has_master(made)
@@ -169,6 +173,7 @@ def test_the_master_is_awaited_if_the_other_files_cannot_be_compared() -> None:
     assert "is proven" in logged_choice(made)
 
 
+@pytest.mark.long
 def test_no_write_is_confirmed_between_two_servers_that_have_no_file_yet() -> None:
     made = with_replicas_that_lack_files()
     made.advance_until(lambda: has_master(made))

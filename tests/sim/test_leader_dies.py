@@ -10,6 +10,7 @@ from trio_sentinel.model.values import Address, Origin
 from trio_sentinel.sim.fast.cluster import simple_cluster
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("to", [Address("10.0.0.2", 6379), Address("10.0.0.3", 6379)], ids=str)
 def test_the_others_confirm_the_new_master_within_seconds(to: Address, restarts: bool) -> None:

@@ -68,6 +68,7 @@ def with_the_last_copy_lost(monkeypatch):
     return work(options, cluster, lost=["10.0.0.1"])
 
 
+@pytest.mark.long
 def test_a_rescue_must_announce_its_loss(monkeypatch) -> None:
     shift = with_the_last_copy_lost(monkeypatch)
     assert (shift.findings, shift.announced > 0) == ([], True)
@@ -82,7 +83,7 @@ def test_without_the_fallback_a_lost_host_leaves_no_master(monkeypatch) -> None:
     assert with_the_last_copy_lost(monkeypatch).findings[0].startswith("no master")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_disk_that_is_beyond_repair_does_not_hide_a_host_that_can_be_started(monkeypatch) -> None:
     options = evolve(options_of(1), faults_ms=1000, write_ms=2000)
     cluster = Cluster(World(options.seed), options.latency_ms)

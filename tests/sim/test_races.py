@@ -33,6 +33,7 @@ def test_a_crash_elects_one_leader(delay_ms: int, durable: int) -> None:
     assert [leaders_after_a_crash(seed, delay_ms, durable=durable) for seed in range(6)] == [1] * 6
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("down_after_s", [0.5, 5])
 def test_no_handover_is_sent_into_a_partition(down_after_s: float) -> None:
     """The other sentinels still reach the master, so there is no quorum that would end the attempt."""

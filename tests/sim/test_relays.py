@@ -94,6 +94,7 @@ def test_a_fault_that_follows_the_master_moves_it_ever_more_rarely(as_replica, m
     assert counts[-1] - counts[120] <= most
 
 
+@pytest.mark.long
 def test_a_relay_that_has_served_as_master_is_no_worse_for_its_earlier_faults() -> None:
     made = with_relays()
     for _ in range(10):
@@ -118,6 +119,7 @@ def test_the_page_and_the_metrics_show_the_same_report() -> None:
     assert re.search(r"(?s)degraded.*by the relay on port 9379.*replica .* unusable ", console.file.getvalue())
 
 
+@pytest.mark.long
 def test_nothing_moves_while_all_are_broken_nor_when_they_recover_together() -> None:
     made = with_relays()
     set_relays(made, SILENT, SILENT, SILENT)
@@ -130,6 +132,7 @@ def test_nothing_moves_while_all_are_broken_nor_when_they_recover_together() -> 
     assert not happened(made, e.FailoverStarted)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "is_closed",
     [lambda sentinel, server: sentinel != server, lambda sentinel, server: sentinel == server == 0],
@@ -141,6 +144,7 @@ def test_no_sentinel_acts_on_its_own_view(is_closed) -> None:
     assert not happened(made, e.FailoverStarted)
 
 
+@pytest.mark.long
 def test_a_short_fault_an_older_relay_and_a_pause_cause_no_switchover() -> None:
     made = with_relays(OTHER)
     for answer, seconds in ((OTHER, 30), (USABLE, 11), (DENIED, DOWN_AFTER_S - 2), (USABLE, 5)):
@@ -161,6 +165,7 @@ def test_a_switchover_to_a_closed_port_is_refused_even_on_that_host() -> None:
     assert switchover(made, "s2", 1, force=True) is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("broken", [1, 2])
 def test_a_failover_prefers_a_usable_relay_to_a_priority(broken: int) -> None:
     made = with_a_firewall(lambda sentinel, server: server == broken)
@@ -170,6 +175,7 @@ def test_a_failover_prefers_a_usable_relay_to_a_priority(broken: int) -> None:
     assert [one.address for one in happened(made, e.PromotionSent)] == [made.servers[3 - broken]]
 
 
+@pytest.mark.long
 def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
     made = with_relays(USABLE, UNREACHABLE)
     made.freeze(made.servers[2])
@@ -182,6 +188,7 @@ def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("refuses_again", [False, True])
 def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
@@ -208,6 +215,7 @@ def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
     assert bool(observed.durability.clients_dropped_at_ms) is refuses_again
 
 
+@pytest.mark.long
 def test_a_slow_network_neither_fails_a_good_relay_nor_keeps_a_bad_one() -> None:
     made = with_relays(latency_ms=(250, 350))
     made.advance(60)
@@ -218,6 +226,7 @@ def test_a_slow_network_neither_fails_a_good_relay_nor_keeps_a_bad_one() -> None
     assert_recovers(made)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["s1", "s2"])
 def test_a_missing_verdict_does_not_make_a_closed_relay_usable(who: str) -> None:
     made = with_a_firewall(lambda sentinel, server: sentinel != server)
@@ -228,6 +237,7 @@ def test_a_missing_verdict_does_not_make_a_closed_relay_usable(who: str) -> None
     assert not happened(made, e.FailoverStarted)
 
 
+@pytest.mark.long
 def test_only_a_good_answer_ends_a_verdict() -> None:
     made = with_a_firewall(lambda sentinel, server: sentinel != server)
     for one in ("s1", "s3"):
@@ -257,6 +267,7 @@ def test_a_switchover_between_unusable_relays_warns_and_clears_no_verdict() -> N
     assert {one.relay.state for one in (report(made), *report(made).replicas)} == {"unusable"}
 
 
+@pytest.mark.long
 def test_doctor_reports_the_verdicts_of_the_sentinels() -> None:
     suspect = report(with_a_firewall(lambda sentinel, server: sentinel == 0))
     found = probed_relays([report(with_relays(SILENT, DENIED, SILENT)), suspect])

@@ -20,7 +20,7 @@ from trio_sentinel.reports.merged import SentinelHistory, merged
 from trio_sentinel.reports.status import OwnReport
 from trio_sentinel.wire.notifications import TABLE
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 
 def history(made, *names: str):
@@ -135,7 +135,6 @@ def test_the_relay_of_a_host_that_has_not_answered_is_unknown(dead) -> None:
         assert re.search(rf"{made.servers[dead]} +(master|replica) .* unknown", page(made, "s3"))
 
 
-@pytest.mark.long
 def test_a_running_failover_is_shown_with_its_own_duration() -> None:
     made = with_files(flushes=True, down_after_s=20, latency_ms=(20, 40))
     made.kill(made.servers[0], power=True)

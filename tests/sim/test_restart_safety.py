@@ -115,6 +115,7 @@ def assert_no_less_safe(history: History) -> None:
     assert lost_writes(history, restarts=True) <= lost_writes(history, restarts=False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("writes", [0, 1])
 @pytest.mark.parametrize("persistence", [Persistence.RDB, Persistence.AOF])
 def test_a_master_that_restarts_empty_together_with_the_sentinels_is_replaced(
@@ -124,6 +125,7 @@ def test_a_master_that_restarts_empty_together_with_the_sentinels_is_replaced(
     assert lost_writes(History(0, persistence, [("heal", 0, 3)], last), restarts=True) == set()
 
 
+@pytest.mark.long
 def test_restarted_sentinels_do_not_wait_for_a_dead_replica_while_the_other_copies_an_empty_master() -> None:
     last = [("heal", 0), ("crash", 1), ("restart empty", 0)]
     assert_no_less_safe(History(0, Persistence.RDB, [("disconnect", 2, 15)], last))

@@ -28,6 +28,7 @@ def known(made: Deployment, name: str = "s1") -> tuple[int, int]:
     return found.voters, 1 + len(found.replicas)
 
 
+@pytest.mark.long
 def test_members_that_were_scaled_away_are_forgotten_and_no_longer_block_a_failover() -> None:
     made = deployment(replicas=4, sentinels=5, quorum=2, down_after_s=5)
     for gone in ("s4", "s5", *made.servers[3:]):

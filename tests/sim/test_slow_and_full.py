@@ -121,6 +121,7 @@ def test_sentinels_with_slow_disks_elect_a_leader(durable: int, save_s: int) -> 
     assert_one_master(made)
 
 
+@pytest.mark.long
 @both_modes
 def test_a_round_trip_of_three_seconds_does_not_prevent_a_failover(durable: int) -> None:
     made = deployment(durable)
@@ -185,6 +186,7 @@ def test_stalled_replicas_keep_their_connections_to_a_full_master(dead_sentinel:
     assert first.accepts_writes
 
 
+@pytest.mark.long
 def test_clients_are_disconnected_ever_more_rarely_while_that_lets_no_replica_in(monkeypatch) -> None:
     made, kills = deployment(1), []
     first = servers(made)[0]
@@ -229,6 +231,7 @@ def test_replicas_reconnect_after_a_firewall_has_forgotten_their_links(durable: 
     assert {one.address for one in happened(made, e.ReplicaReconnected)} == {one.address for one in replicas}
 
 
+@pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("stalled", [0, 1])
 def test_a_link_is_not_closed_for_a_process_that_stalls(durable: int, stalled: int) -> None:
@@ -290,6 +293,7 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
     return made
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mode", "stop", "waits"),
     [
@@ -313,6 +317,7 @@ def test_a_master_without_a_file_is_not_waited_for_after_a_power_failure() -> No
     assert until_writable(made, 60) < DOWN_AFTER_S + 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("stop", "of_master"),
     [("power failure", Persistence.RDB), ("frozen", None), ("servers only", None), ("shutdown", None)],
@@ -339,6 +344,7 @@ def test_an_empty_deployment_gets_a_master_after_a_power_failure() -> None:
     assert until_writable(made, 60) < DOWN_AFTER_S + 22
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kills", [1, 3])
 def test_a_sentinel_that_is_killed_during_a_partition_assumes_no_power_failure(kills: int) -> None:
     made = without_power(0, Persistence.NONE, "servers only")
@@ -375,6 +381,7 @@ def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> No
     assert until_writable(made, 60) < 6
 
 
+@pytest.mark.long
 def test_a_wait_for_a_loading_server_has_its_estimate() -> None:
     made = without_power(1, Persistence.AOF)
     servers(made)[0].restart(made.cluster.new_id(), loading_ms=60_000)

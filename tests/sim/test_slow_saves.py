@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from trio_sentinel.model import events as e
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.sim.fast.cluster import Cluster
@@ -29,6 +31,7 @@ def election(seed: int) -> tuple[int, int]:
     return max(sentinel.engine.state.current_epoch for sentinel in sentinels), round(waited_ms / SAVE_MS)
 
 
+@pytest.mark.long
 def test_only_the_first_election_may_split_and_most_votes_take_one_save() -> None:
     """The first election starts before any sentinel has measured its disk. A vote takes a second save if a hello that
     travels through a server is faster than the request."""

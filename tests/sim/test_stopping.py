@@ -11,6 +11,7 @@ from trio_sentinel.sim.search.faults.orders import ask_to_stop
 MASTER, REPLICA, LAST = (Address(f"10.0.0.{n}", 6379) for n in (1, 2, 3))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("later_ms", range(0, 60, 6))
 def test_no_machine_stops_to_which_a_master_is_just_moving(later_ms: int) -> None:
     """The leader of the move does not know yet that the other machine is about to stop as well."""

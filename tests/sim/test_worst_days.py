@@ -159,6 +159,7 @@ def two_operators_order_a_failover(seed: int) -> float:
     return 3 + until_replaced(deployment)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "story",
     [
@@ -284,6 +285,7 @@ def test_after_a_cut_the_master_of_most_sentinels_is_left(stock: tuple[str | Non
     assert {deployment.master_address(name) for name in deployment.sentinels} == {chosen}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_replica_with_more_data_of_an_older_history_is_not_promoted(seed: int) -> None:
     """It was cut off with the old master, which went on taking writes. Then both are back, and the new master dies."""

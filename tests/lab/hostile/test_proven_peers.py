@@ -15,7 +15,7 @@ from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel, check
 from tests.lab.harness.peers import LoopbackServer, publish_on_server
 from tests.lab.harness.ports import PortClaims
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.long]
 
 SECRET = "5ca1ab1e" * 8
 PASSWORD = "geheim-4711"
@@ -120,7 +120,6 @@ def test_doctor_tells_no_stranger_a_password_and_finds_the_others(lab: Lab) -> N
     assert '"unproven"' not in found
 
 
-@pytest.mark.long
 @pytest.mark.slow
 def test_it_is_switched_on_one_sentinel_at_a_time_and_a_failover_always_works(lab: Lab) -> None:
     """First all prove themselves, then all require it. A failover follows when some do and others do not yet."""
@@ -155,7 +154,6 @@ def test_it_is_switched_on_one_sentinel_at_a_time_and_a_failover_always_works(la
     fail_over()
 
 
-@pytest.mark.slow
 def test_a_stock_sentinel_that_is_admitted_takes_part(lab: Lab) -> None:
     """Its vote is needed: one of ours is gone."""
     master, *replicas = lab.trio_of_servers()
@@ -180,7 +178,6 @@ def test_a_stock_sentinel_that_is_admitted_takes_part(lab: Lab) -> None:
     lab.wait_agreement([stock, left], [master, *replicas])
 
 
-@pytest.mark.long
 def test_without_a_secret_an_operator_undoes_what_a_stranger_made_up(lab: Lab) -> None:
     """Forty sentinels that never vote, and the highest epoch: then a manual failover, and an automatic one."""
     master = lab.server()

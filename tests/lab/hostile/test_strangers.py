@@ -22,6 +22,7 @@ def test_a_master_is_replaced_as_soon_as_without_the_attack(name: str) -> None:
     assert found.rss_mib < row.most_mib, found
 
 
+@pytest.mark.long
 def test_a_sentinel_that_starts_again_finds_the_others_while_strangers_hold_all_places() -> None:
     """A sentinel that is refused now could give no vote, and would not be asked for one."""
     with deployment(OURS, masters=1, lines=(f"maxclients {PLACES}",)) as here, idle_connections(here):

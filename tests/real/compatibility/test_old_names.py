@@ -97,6 +97,7 @@ async def test_sockets_that_listen_already(tmp_path: Path) -> None:
             await (await trio.open_tcp_stream("127.0.0.1", port)).aclose()
 
 
+@pytest.mark.long
 def test_fixtures(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

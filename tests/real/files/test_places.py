@@ -201,6 +201,7 @@ def promises_nothing_in_trouble(lab: Lab, hosts: list[Host], port: int) -> None:
     lab.wait_until(are_well, "the configuration can be saved again")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", [name for name, place in PLACES.items() if place.trouble])
 def test_a_sentinel_that_starts_in_trouble_promises_nothing_until_it_is_over(lab: Lab, name: str) -> None:
     master = lab.server()

@@ -28,6 +28,7 @@ def in_mount_namespace(sentinel: Sentinel, mounts: str) -> None:
     sentinel.argv = [*unshare, "sh", "-c", script, "sh", str(path), str(path.parent), *sentinel.argv]
 
 
+@pytest.mark.long
 def test_a_mounted_file_that_is_replaced_outside_is_a_problem(lab: Lab) -> None:
     """The sentinel still writes the old one, and the next start finds the new one, without the votes."""
     one = lab.sentinel(Kind.OURS, Monitor(lab.server().port, quorum=1), start=False)

@@ -175,6 +175,7 @@ def test_damaged_lines_are_answered_alike(rivals: dict[Kind, Rival], sequence: l
     _check(rivals, Kind.VALKEY, sequence)
 
 
+@pytest.mark.long
 @given(sequence=st.lists(_damaged().filter(_fits_redis7), min_size=1, max_size=10))
 @settings(SETTINGS, max_examples=EXAMPLES or 15)
 def test_redis7_answers_damaged_lines_alike(redis7: dict[Kind, Rival], sequence: list[Words]) -> None:
@@ -223,6 +224,7 @@ def _acl_lines(steps: list[list[str]]) -> list[Words]:
     return lines
 
 
+@pytest.mark.long
 @given(steps=st.lists(st.lists(WORDS, min_size=1, max_size=4), min_size=1, max_size=3))
 @SETTINGS
 def test_rules_of_users_mean_the_same(rivals: dict[Kind, Rival], steps: list[list[str]]) -> None:
@@ -230,6 +232,7 @@ def test_rules_of_users_mean_the_same(rivals: dict[Kind, Rival], steps: list[lis
     _check(rivals, Kind.VALKEY, _acl_lines(steps))
 
 
+@pytest.mark.long
 @given(steps=st.lists(st.lists(WORDS.filter(lambda word: "db" not in word), min_size=1, max_size=4), max_size=3))
 @settings(SETTINGS, max_examples=EXAMPLES or 15)
 def test_rules_of_users_mean_the_same_to_redis7(redis7: dict[Kind, Rival], steps: list[list[str]]) -> None:

@@ -68,6 +68,7 @@ def _knows(kind: Kind, line: str, directory: Path) -> bool:
     return "Bad directive" not in done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", [Kind.VALKEY, Kind.REDIS7])
 def test_the_page_names_the_directives_that_redis_refuses(kind: Kind, tmp_path: Path) -> None:
     if kind is Kind.REDIS7 and redis7_missing() is not None:

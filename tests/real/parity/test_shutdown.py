@@ -19,6 +19,7 @@ WORDS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", WORDS)
 def test_shutdown_ends_the_process_without_a_word(tmp_path: Path, name: str) -> None:
     request, kinds = WORDS[name]

@@ -40,6 +40,7 @@ def _compare(rivals: Mapping[Kind, Rival], stock: Kind, name: str, rules: list[R
     return used
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", STORIES)
 def test_valkey_answers_alike(rivals: dict[Kind, Rival], name: str) -> None:
     _compare(rivals, Kind.VALKEY, name, FROM_VALKEY9)
@@ -55,6 +56,7 @@ def test_valkey_with_other_names_answers_alike(named: dict[Kind, Rival], name: s
     _compare(named, Kind.VALKEY, name, FROM_VALKEY9)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", STORIES)
 def test_redis7_answers_alike(rivals: dict[Kind, Rival], name: str) -> None:
     _compare(rivals, Kind.REDIS7, name, FROM_REDIS7)
@@ -65,6 +67,7 @@ def test_redis7_with_a_password_answers_alike(guarded: dict[Kind, Rival], name: 
     _compare(guarded, Kind.REDIS7, name, FROM_REDIS7)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("stock", "rules"), [(Kind.VALKEY, FROM_VALKEY9), (Kind.REDIS7, FROM_REDIS7)])
 def test_every_accepted_difference_is_still_one(
     rivals: dict[Kind, Rival], guarded: dict[Kind, Rival], stock: Kind, rules: list[Rule]

@@ -18,6 +18,7 @@ LINES = (
 NOBODY = 9  # a port where nobody listens
 
 
+@pytest.mark.long
 def test_users_go_over_and_come_back_in_sentinel_conf(lab: Lab) -> None:
     """Rules given at run time are in the file after a flush, and both programs read them alike."""
     sentinel = lab.sentinel(Kind.OURS, Monitor(NOBODY), lines=LINES)
@@ -39,6 +40,7 @@ def test_users_go_over_and_come_back_in_sentinel_conf(lab: Lab) -> None:
             client.execute_command("SHUTDOWN")
 
 
+@pytest.mark.long
 def test_an_acl_file_is_saved_and_loaded(lab: Lab) -> None:
     """And who did it stands in the log and in the journal, without passwords."""
     directory = lab.directory
@@ -89,6 +91,7 @@ def test_a_default_user_that_is_off_is_asked_for_a_name(lab: Lab) -> None:
         nobody.ping()
 
 
+@pytest.mark.long
 def test_a_certificate_logs_its_user_in(lab: Lab) -> None:
     """`tls-auth-clients-user CN`: who shows the certificate of a user is that user, and nobody else."""
     authority = trustme.CA()
@@ -130,6 +133,7 @@ PEERS = (
 """What peers ask of each other needs a user of its own."""
 
 
+@pytest.mark.long
 def test_sentinels_that_know_each_other_by_user_and_password_fail_over(lab: Lab) -> None:
     """In one quorum with Valkey: hellos and votes are refused to strangers, and peers log in."""
     servers = lab.trio_of_servers()

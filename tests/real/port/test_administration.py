@@ -7,7 +7,7 @@ import pytest
 from tests.lab.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.stories import master_text
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.long]
 
 
 @pytest.fixture

@@ -154,6 +154,7 @@ def interview(lab: Lab, kind: Kind) -> tuple[list[str], list[str], list[str], Sn
     return told(replies), told(events), told(sorted(runs.read_text().splitlines())), state
 
 
+@pytest.mark.long
 def test_subcommands_say_and_do_what_stock_says_and_does(lab: Lab) -> None:
     theirs, ours = interview(lab, Kind.VALKEY), interview(lab, Kind.OURS)
     for words, their_reply, our_reply in zip(COMMANDS, theirs[0], ours[0], strict=True):

@@ -45,6 +45,7 @@ def test_an_application_needs_no_more_rights_than_the_documentation_gives_it(lab
     assert sentinel.ask("ACL", "LOG") == []
 
 
+@pytest.mark.long
 def test_a_forked_process_follows_the_master_on_its_own(lab: Lab) -> None:
     server = lab.server()
     sentinel = lab.sentinel(Kind.OURS, Monitor(server.port, quorum=1))

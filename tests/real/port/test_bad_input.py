@@ -74,6 +74,7 @@ def test_no_file_at_all(tmp_path: Path, lab: Lab) -> None:
     assert "Sentinel needs config file on disk to save state. Exiting..." in result.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "problem"),
     [
@@ -108,6 +109,7 @@ def test_port_in_use(lab: Lab) -> None:
     assert f"Failed listening on port {server.port} (" in said
 
 
+@pytest.mark.long
 def test_unresolvable_host_is_no_reason_to_end(lab: Lab) -> None:
     """With resolve-hostnames it starts, finds that master down, and keeps its name in the file."""
     server = lab.server()
@@ -261,6 +263,7 @@ def test_neighbour_that_is_no_redis(lab: Lab, sentinel: Sentinel, master: DataSe
     assert sentinel.opinion(master.port, 5, "b" * 40)[1:] == ("a" * 40, 5)
 
 
+@pytest.mark.long
 def test_peer_that_is_no_sentinel(lab: Lab, sentinel: Sentinel, master: DataServer) -> None:
     """A hello that names a port where something else listens adds a peer that is down and never votes."""
     with closing(GarbageServer(lab.ports, b"*3\r\n:x\r\n$-1\r\n+no\r\n")) as babbler:

@@ -19,7 +19,7 @@ from coredis.connection import TCPLocation
 from tests.lab.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.stories import switch_text
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.long]
 
 
 @pytest.fixture

@@ -199,6 +199,7 @@ def clis(deployment: Deployment) -> Iterator[list[Cli]]:
         cli.close()
 
 
+@pytest.mark.long
 def test_every_library_follows_a_failover_behind_a_client_certificate(
     lab: Lab, deployment: Deployment, clis: list[Cli]
 ) -> None:
@@ -222,6 +223,7 @@ def test_every_library_follows_a_failover_behind_a_client_certificate(
         assert cli.master() == [LOOPBACK, str(new.port)]
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("refused_clients")
 def test_nobody_comes_in_without_a_certificate_or_with_a_wrong_password(lab: Lab, tmp_path: Path) -> None:
     certificates, port = Certificates(tmp_path), lab.ports.claim()

@@ -237,6 +237,7 @@ def roles_restored(pair: Pair) -> Iterator[None]:
         pair.replica.ask("REPLICAOF", *pair.master.address)
 
 
+@pytest.mark.long
 @each_library
 @pytest.mark.parametrize("is_replicated", [True, False])
 def test_a_new_master_confirms_a_write_only_if_it_has_it(kind: str, pair: Pair, is_replicated: bool) -> None:
@@ -316,6 +317,7 @@ def test_a_connection_that_watches_keys_is_not_replaced(kind: str, pair: Pair) -
         run(kind, pair, story, wait_timeout=LONG_S)
 
 
+@pytest.mark.long
 @each_library
 def test_a_write_without_a_reply_is_unknown_and_not_sent_again(kind: str, pair: Pair) -> None:
     async def story(client: Client) -> None:
@@ -365,6 +367,7 @@ def test_a_pipeline_that_is_refused_in_part_is_not_called_refused(kind: str, pai
     assert pair.master.ask("GET", "n") == "1"
 
 
+@pytest.mark.long
 @each_library
 def test_a_master_that_became_a_replica_refuses_and_then_nothing_is_sent(kind: str, pair: Pair) -> None:
     async def story(client: Client) -> None:

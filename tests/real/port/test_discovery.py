@@ -30,6 +30,7 @@ def start(lab: Lab, sentinel: Sentinel, settings: str) -> None:
     lab.start(sentinel)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("proto", "host"), [(2, LOOPBACK), (3, "localhost")])
 def test_each_port_has_its_own_replies(lab: Lab, proto: int, host: str) -> None:
     second, relay, replica, mapped, its_second, unmapped, shop, cache, forgotten = (lab.ports.claim() for _ in range(9))
@@ -113,6 +114,7 @@ def heard(conn: Conn, last: str) -> list[tuple[str, str]]:
     return found
 
 
+@pytest.mark.long
 def test_it_has_the_certificates_and_the_password_of_the_tls_port(lab: Lab, tmp_path: Path) -> None:
     certificates, second = Certificates(tmp_path), lab.ports.claim()
     lines = [*certificates.lines(lab.ports.claim()), "requirepass secret"]
@@ -157,6 +159,7 @@ async def test_an_embedded_sentinel_has_one_and_releases_it(lab: Lab, tmp_path: 
             assert (await client.receive_some()).endswith(b"\n%d\r\n" % relay)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "status", "text"),
     [

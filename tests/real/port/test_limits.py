@@ -44,6 +44,7 @@ def is_open(sock: socket.socket) -> bool:
     return False
 
 
+@pytest.mark.long
 def test_clients_never_take_the_descriptors_that_links_and_files_need(lab: Lab) -> None:
     """A crowd takes every place; the master is found again after a restart, and the file can still be written."""
     server = lab.server()
@@ -86,6 +87,7 @@ def test_new_masters_get_the_descriptors_of_idle_clients(lab: Lab) -> None:
         assert sentinel.ask("SENTINEL", "FLUSHCONFIG") == "OK"
 
 
+@pytest.mark.long
 def test_who_sends_too_much_or_reads_too_little_is_cut_off_and_nobody_else_notices(lab: Lab) -> None:
     limits = ["client-query-buffer-limit 1mb", "client-output-buffer-limit pubsub 100kb 0 0", "timeout 0"]
     sentinel = lab.sentinel(Kind.OURS, Monitor(lab.ports.claim(), quorum=1), lines=limits)

@@ -19,6 +19,7 @@ CONF, TYPED, PEERS, MASTERS, WRONG, LATER = (
 SECRETS = (CONF, TYPED, PEERS, MASTERS, WRONG, LATER)
 
 
+@pytest.mark.long
 @pytest.mark.ours_only
 def test_no_password_can_be_read_anywhere(lab: Lab) -> None:
     server = lab.server()

@@ -34,6 +34,7 @@ def release(live: Live, server: DataServer) -> str:
     return trio.run(live.release, service)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_running_server_gets_the_settings_of_the_trial_and_doctor_compares_them(lab: Lab, flavour: Flavour) -> None:
     flavour.needs_redis_7("init needs it")
@@ -84,6 +85,7 @@ def test_doctor_reports_a_master_without_its_replicaof_line(lab: Lab) -> None:
     assert [one["about"] for one in findings(sentinels[0], "no-replicaof")] == [f"{LOOPBACK}:{servers[0].port}"]
 
 
+@pytest.mark.long
 def test_doctor_reports_a_replaced_program(lab: Lab) -> None:
     server = lab.server()
     server.kill()
@@ -96,6 +98,7 @@ def test_doctor_reports_a_replaced_program(lab: Lab) -> None:
     assert len(findings(sentinel, "old-program")) == 1
 
 
+@pytest.mark.long
 def test_doctor_asks_a_sentinel_that_cannot_save_for_its_problems_and_its_master(lab: Lab) -> None:
     """``doctor`` gets a copy of the file from before a failover, which it can save."""
     servers = lab.trio_of_servers()

@@ -27,7 +27,7 @@ from trio_sentinel.terminal import printable
 from trio_sentinel.web.app import STATIC
 
 playwright = pytest.importorskip("playwright.sync_api", reason="Playwright is not installed (pip install '.[dev]')")
-pytestmark = [pytest.mark.real, pytest.mark.ours_only]
+pytestmark = [pytest.mark.real, pytest.mark.ours_only, pytest.mark.long]
 ODD_TEXT = "<i>Zürich</i>\x1b\x9b\u2028\u202e\U000e0041"
 
 
@@ -104,7 +104,6 @@ def open_dashboard(lab: Lab, browser: Browser, master: DataServer) -> tuple[str,
     return address, sentinels[0]
 
 
-@pytest.mark.long
 def test_the_dashboard_shows_a_failover_and_says_when_its_sentinel_is_gone(lab: Lab, browser: Browser) -> None:
     master = lab.trio_of_servers()[0]
     address, sentinel = open_dashboard(lab, browser, master)
@@ -194,7 +193,6 @@ def test_the_dashboard_shows_each_outage_once_and_commands_that_can_be_pasted(br
     assert browser.complaints == []
 
 
-@pytest.mark.long
 def test_a_sentinel_without_a_majority_says_that_first(browser: Browser) -> None:
     browser.show(report(partitioned()), HistoryReport())
     browser.expect("no majority", ".condition")
@@ -204,7 +202,6 @@ def test_a_sentinel_without_a_majority_says_that_first(browser: Browser) -> None
     assert browser.page.locator(".hint, .verdict").count() == 0
 
 
-@pytest.mark.long
 def test_an_outage_has_one_step_and_no_other_hint(browser: Browser) -> None:
     browser.show(report(outage(drain_both)), HistoryReport())
     browser.expect("trio-sentinel return", ".next-step")

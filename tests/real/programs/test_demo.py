@@ -61,6 +61,7 @@ def test_demo_shows_a_failover_and_leaves_nothing_behind(tmp_path: Path) -> None
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("options", "children"), [((), 3), (("--dead-host",), 7)])
 def test_interrupted_demo_ends_all_its_children(tmp_path: Path, options: tuple[str, ...], children: int) -> None:
     place = {**os.environ, "TMPDIR": str(tmp_path)}
@@ -112,6 +113,7 @@ def test_demo_kills_the_master_in_durable_mode_too() -> None:
     assert summary_of("--durable")["all servers have the same data"] == "yes"
 
 
+@pytest.mark.long
 def test_demo_replaces_a_dead_host_without_losing_a_write_of_a_plain_client(tmp_path: Path, monkeypatch) -> None:
     """With this --down-after, only the silence of the host can cause the failover."""
     monkeypatch.setenv("TMPDIR", str(tmp_path))

@@ -57,6 +57,7 @@ def example_for(
     return text
 
 
+@pytest.mark.long
 def test_haproxy_leads_clients_to_the_new_master(lab: Lab, proxy: Child) -> None:
     servers = list(lab.trio_of_servers())
     sentinels = lab.quorum([Kind.OURS, Kind.OURS, Kind.VALKEY], Monitor(servers[0].port))
@@ -132,6 +133,7 @@ def as_in_a_container(sentinel: Sentinel) -> Path:
     return state
 
 
+@pytest.mark.long
 @pytest.mark.ours_only
 def test_a_sentinel_does_its_part_by_the_rules_of_the_container(lab: Lab) -> None:
     servers = lab.trio_of_servers()

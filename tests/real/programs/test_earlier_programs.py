@@ -41,6 +41,7 @@ def test_a_program_with_a_sentinel(version: Path, lab: Lab, tmp_path: Path) -> N
     assert done.stdout.splitlines()[-1:] == [f"the master is now {LOOPBACK}:{replica.port}"], done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
 def test_tests_of_an_application(version: Path, tmp_path: Path) -> None:
     for program in version.glob("tests-*.txt"):

@@ -16,6 +16,7 @@ from trio_sentinel.wire import documents
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.ours_only]
 
 
+@pytest.mark.long
 def test_a_failover_is_in_every_journal_and_one_message_tells_it(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     monitor = Monitor(servers[0].port)

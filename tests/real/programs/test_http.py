@@ -99,6 +99,7 @@ def test_haproxy_follows_a_failover_by_role_checks(lab: Lab, proxy: Child) -> No
     lab.wait_until(lambda: reads_from({other.port}), "HAProxy finds the replica of the new master")
 
 
+@pytest.mark.long
 def test_haproxy_rejects_only_the_clients_above_its_limit(
     lab: Lab, proxy: Child, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -193,6 +194,7 @@ def test_haproxy_with_tls_follows_a_switchover_and_trusts_no_unchecked_server(la
     lab.wait_until(lambda: [behind(writing), behind(reading)] == ports, "HAProxy follows")
 
 
+@pytest.mark.long
 def test_the_terminal_and_http_tell_the_same(lab: Lab) -> None:
     """Field by field, except for what the terminal adds: which others it asked."""
     master = lab.server()

@@ -65,6 +65,7 @@ def test_no_acknowledged_write_is_lost(lab: Lab, durable: int, monkeypatch: pyte
     assert ("replicaof 127.0.0.0 0" in master.conf()) == bool(durable)
 
 
+@pytest.mark.long
 def test_each_refusal_leaves_the_old_master_writable(
     lab: Lab, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -114,6 +115,7 @@ def test_each_refusal_leaves_the_old_master_writable(
     refused("has 1 key")
 
 
+@pytest.mark.long
 def test_without_a_fence_nothing_is_claimed_of_later_writes(
     lab: Lab, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -152,6 +154,7 @@ def test_replace_deletes_nothing_if_it_must_refuse(lab: Lab, capsys: pytest.Capt
     refused(f"{stock.port} would end the copy")
 
 
+@pytest.mark.long
 def test_abort_warns_of_a_fence_that_it_cannot_lift(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     old = lab.server()
     _, _, sentinel = deployment(lab)

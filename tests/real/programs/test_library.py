@@ -120,6 +120,7 @@ async def test_a_failover_can_be_waited_for(lab: Lab, tmp_path: Path) -> None:
         assert it.masters[MASTER].address == Address(LOOPBACK, replica.port)
 
 
+@pytest.mark.long
 def test_the_program_on_the_page_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
     page = Path(__file__).parents[3] / "docs" / "library.md"
     program = page.read_text().split("```python\n")[1].split("```")[0]
@@ -131,6 +132,7 @@ def test_the_program_on_the_page_does_what_it_says(lab: Lab, tmp_path: Path) -> 
     assert done.stdout == said, done.stderr
 
 
+@pytest.mark.long
 def test_an_asyncio_program_runs_one_in_a_thread(lab: Lab, tmp_path: Path) -> None:
     page = Path(__file__).parents[3] / "docs" / "library.md"
     [program] = [one for one in page.read_text().split("```python\n")[1:] if "asyncio.run(" in one]
@@ -316,6 +318,7 @@ async def test_a_state_dir_leaves_the_file_alone(conf: Callable[..., Path], tmp_
     assert f"sentinel myid {ids[0]}" in (state / "sentinel.conf").read_text()
 
 
+@pytest.mark.long
 async def test_a_slow_name_service_does_not_stop_the_program(
     conf: Callable[..., Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -56,6 +56,7 @@ def http_status(port: int | None, path: str) -> int:
         connection.close()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "faults", [IN_THEIR_TASKS, ON_THE_DECISION_PATH, AT_THE_EDGES], ids=["tasks", "decision path", "edges"]
 )

@@ -114,6 +114,7 @@ def test_no_reply_is_delivered_unless_a_replica_confirms_it(relayed: Relayed, co
     relayed.lab.wait_until(relayed.answers, "it serves again")
 
 
+@pytest.mark.long
 def test_replies_outlast_a_stall_that_closes_the_fence(monitored: Relayed) -> None:
     """Requests that come meanwhile get no NOREPLICAS, and one that its client has given up is not executed."""
     master = monitored.master
@@ -146,6 +147,7 @@ def test_a_busy_script_ends_no_term_and_can_be_killed_on_the_servers_port(monito
         assert other.read() == 1
 
 
+@pytest.mark.long
 def test_readers_stay_connected_while_dumps_fail(monitored: Relayed) -> None:
     master = monitored.master
     with monitored.connect() as conn:
@@ -161,6 +163,7 @@ def test_readers_stay_connected_while_dumps_fail(monitored: Relayed) -> None:
     master.configure({"save": ""})
 
 
+@pytest.mark.long
 def test_one_acknowledgement_is_too_few_for_two_until_the_fence_is_lowered(monitored: Relayed) -> None:
     with monitored.connect() as conn:
         conn.sock.sendall(packed("SET", "key", 1) + packed("CONFIG", "SET", "min-replicas-to-write", 2))
@@ -170,6 +173,7 @@ def test_one_acknowledgement_is_too_few_for_two_until_the_fence_is_lowered(monit
         assert conn.read() == conn.read() == "OK"
 
 
+@pytest.mark.long
 def test_clients_of_a_stalled_master_are_disconnected_once_it_is_replaced(monitored: Relayed) -> None:
     with monitored.connect() as conn:
         assert conn.ask("PING") == "PONG"
@@ -199,6 +203,7 @@ def test_a_barrier_releases_only_the_replies_that_came_before_it(relayed: Relaye
         assert second.read() == "OK"
 
 
+@pytest.mark.long
 def test_clients_see_a_closed_connection_instead_of_an_error(relayed: Relayed) -> None:
     """Without a replica the master refuses writes; an operator can lift the fence; a replica serves no client."""
     relayed.master.configure({"min-replicas-to-write": "1", **FENCE})
@@ -229,6 +234,7 @@ def test_a_denied_barrier_confirms_nothing_until_it_is_permitted_again(monitored
         assert conn.read() == "OK"
 
 
+@pytest.mark.long
 def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_cause_no_barrier(relayed: Relayed) -> None:
     """The client sends its whole pipeline before it reads, as redis-py does."""
     value, count = "x" * 100_000, 300
@@ -252,6 +258,7 @@ def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_caus
     relayed.lab.wait_until(lambda: relayed.metric("clients") == 0, "all tunnels are closed")
 
 
+@pytest.mark.long
 def test_the_server_sees_the_end_of_a_connection_after_its_last_request(relayed: Relayed) -> None:
     with relayed.connect() as conn:
         conn.sock.sendall(packed("CLIENT", "REPLY", "OFF") + packed("INCR", "n") * 200_000)
@@ -264,6 +271,7 @@ def test_the_server_sees_the_end_of_a_connection_after_its_last_request(relayed:
     relayed.master.ask("CLIENT", "UNPAUSE")
 
 
+@pytest.mark.long
 def test_a_fence_that_returns_applies_to_the_next_reply(relayed: Relayed) -> None:
     relayed.master.configure({"min-replicas-to-write": "0", **FENCE})
     with relayed.connect() as conn:
@@ -288,6 +296,7 @@ def test_it_serves_again_after_the_password_was_rotated(relayed: Relayed) -> Non
         admin.ask("CONFIG", "SET", "requirepass", "")
 
 
+@pytest.mark.long
 def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> None:
     def found(*servers: DataServer, w: int = 1) -> list[tuple[str, str]]:
         known = [
@@ -319,6 +328,7 @@ def probe(relayed: Relayed) -> bytes:
         return conn.sock.recv(100)
 
 
+@pytest.mark.long
 def test_the_probe_finds_a_lost_permission_even_on_a_replica_and_no_fault_in_a_wait(monitored: Relayed) -> None:
     with monitored.unconfirmed():
         monitored.wait_for_log("delays its clients")

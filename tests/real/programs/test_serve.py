@@ -15,7 +15,7 @@ from tests.lab.harness.served import ServedServer, served_servers, supervised
 from tests.lab.harness.servers import FLAVOURS
 from tests.lab.harness.writer import Writer
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
 DOWN_AFTER_MS = 20_000
 """Nobody waits for that silence here."""
@@ -60,7 +60,6 @@ def test_no_write_is_lost_when_a_master_crashes_or_is_stopped(lab: Lab, kind: Ki
             assert not writer.lost_on(server)
 
 
-@pytest.mark.long
 def test_after_a_power_failure_of_everything_the_master_is_the_same(lab: Lab) -> None:
     servers, sentinels = prepared(lab, Kind.OURS, "appendonly yes")
     for process in servers:
@@ -110,7 +109,6 @@ def test_a_server_waits_for_sentinels_and_can_be_stopped_meanwhile(lab: Lab) -> 
     assert server.terminate() == 0
 
 
-@pytest.mark.long
 def test_while_failovers_are_paused_a_restarted_master_keeps_its_role(lab: Lab) -> None:
     servers, sentinels = prepared(lab, Kind.OURS, "save 3600 1")
     with supervised(servers):
@@ -129,7 +127,6 @@ def test_while_failovers_are_paused_a_restarted_master_keeps_its_role(lab: Lab) 
         assert sentinels[0].address() == servers[0].address
 
 
-@pytest.mark.long
 def test_a_second_one_does_not_replace_a_master_that_runs(lab: Lab) -> None:
     servers, sentinels = prepared(lab, Kind.OURS)
     lab.start(sentinels[0])
@@ -152,7 +149,6 @@ def shown_rights() -> tuple[str, str]:
     return at_sentinels, at_servers
 
 
-@pytest.mark.long
 @pytest.mark.needs_redis7
 def test_users_with_few_rights_and_tls(lab: Lab, tmp_path: Path) -> None:
     """The rights are those of docs/serve.md. The server's own configuration says how to log in at the other servers."""

@@ -14,7 +14,7 @@ from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.servers.data.file_starts import LAUNCH_S, started_at_s
 from trio_sentinel.model.values import Marker
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.parametrize("flavour", FLAVOURS)]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.parametrize("flavour", FLAVOURS), pytest.mark.long]
 
 
 def folder(server) -> Path:

@@ -82,6 +82,7 @@ def notes(server: ServedServer) -> MarkerReading:
     return marker.with_notes(None, server.client.config_get(TITLE_SETTING)[TITLE_SETTING])
 
 
+@pytest.mark.long
 def test_a_detached_server_reports_the_writes_that_it_has_applied(lab: Lab, flavour: Flavour) -> None:
     server = served_replica(lab, flavour)
     server.ask("REPLICAOF", "NO", "ONE")
@@ -98,6 +99,7 @@ def test_a_detached_server_reports_the_writes_that_it_has_applied(lab: Lab, flav
     assert notes(server).applied == Applied(str(run_id)[:8], offset, position, len(stream("SET b 22")))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_appending", [True, False])
 def test_a_stop_is_clean_only_if_the_server_was_writing_its_file(
     lab: Lab, flavour: Flavour, is_appending: bool

@@ -43,6 +43,7 @@ def test_users_in_an_included_file_are_reported_by_doctor_and_repaired_by_serve(
     assert warnings() == []
 
 
+@pytest.mark.long
 def test_a_managed_file_never_changes_and_the_working_copy_keeps_the_fence(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     for one in servers:

@@ -149,6 +149,7 @@ def test_an_interrupted_search_tells_what_it_has(
     assert "OK: every property held in 2 runs" in out
 
 
+@pytest.mark.long
 def test_an_interrupt_shows_the_incidents_so_far(
     conf: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -208,6 +209,7 @@ def test_a_full_disk_is_told() -> None:
     assert done.stderr.splitlines() == [f"trio-sentinel simulate: [Errno {errno.ENOSPC}] {os.strerror(errno.ENOSPC)}"]
 
 
+@pytest.mark.long
 def test_ctrl_c_in_a_terminal_ends_all_processes_without_a_traceback(conf: str) -> None:
     words = [*SIMULATE, "--config", conf, "--jobs", "2", "--runs", "1000"]
     with subprocess.Popen(
@@ -221,6 +223,7 @@ def test_ctrl_c_in_a_terminal_ends_all_processes_without_a_traceback(conf: str) 
     assert (process.returncode, err) == (INTERRUPTED, "")
 
 
+@pytest.mark.long
 def test_names_that_a_terminal_cannot_show_are_no_error(tmp_path: Path) -> None:
     path = tmp_path / "sentinel.conf"
     path.write_text("sentinel monitor m\u00e4ster 10.0.0.5 6379 2\n", encoding="utf-8")

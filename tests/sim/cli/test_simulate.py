@@ -63,6 +63,7 @@ def test_a_seed_is_told_with_a_column_for_each_process(capsys: pytest.CaptureFix
     assert lines[-1] == "OK: seed 1: every property held"
 
 
+@pytest.mark.long
 def test_a_run_with_host_names_is_told_with_short_names_too(capsys: pytest.CaptureFixture[str]) -> None:
     seed = next(seed for seed in range(100) if draw(seed).named)
     assert main(["--seed", str(seed), "--plain"]) == 0
@@ -266,6 +267,7 @@ def test_a_healthy_master_stays() -> None:
     assert not sample.false_failover
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("quorum", "replaced"), [(1, True), (2, False)])
 def test_with_quorum_1_one_bad_connection_replaces_a_healthy_master(quorum: int, replaced: bool) -> None:
     """As the warning says: the others vote for every candidate that asks, whatever they see themselves
@@ -275,6 +277,7 @@ def test_with_quorum_1_one_bad_connection_replaces_a_healthy_master(quorum: int,
     assert sample.false_failover is replaced
 
 
+@pytest.mark.long
 def test_two_sentinels_with_quorum_1_elect_nobody_when_they_are_parted() -> None:
     """Not two masters either: a majority of two is two."""
     settings = MasterSettings(quorum=1, down_after_ms=1000, failover_timeout_ms=3000)
@@ -297,6 +300,7 @@ def test_the_advice_about_min_replicas_is_worth_following() -> None:
     assert lost[1] < lost[0] - 50
 
 
+@pytest.mark.long
 def test_a_client_whose_zone_has_no_sentinel_goes_on_writing_to_the_master_that_it_knows() -> None:
     """As one with a connection does: what it writes is lost like that of any other."""
     servers, sentinels = parse_zones("m,rs,rs,s")
@@ -385,6 +389,7 @@ def test_times_that_are_too_long_are_not_simulated(tmp_path: Path, capsys: pytes
     assert "cannot simulate: down-after-milliseconds plus twice failover-timeout is 24 hours" in shown.err
 
 
+@pytest.mark.long
 def test_the_same_task_gives_the_same_sample() -> None:
     assert _sample(_plan(zones=3), "zone power", 5) == _sample(_plan(zones=3), "zone power", 5)
 
@@ -460,6 +465,7 @@ def test_what_the_file_does_not_know_is_told_to_be_assumed(
     assert told is None or told in out
 
 
+@pytest.mark.long
 def test_what_the_file_knows_is_not_assumed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     conf = tmp_path / "sentinel.conf"
     conf.write_text(

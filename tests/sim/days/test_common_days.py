@@ -12,7 +12,7 @@ from trio_sentinel.sim.days.day import Kind
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import Harm, judge_day
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 BROKEN_THEN_REBOOT = day(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 60, 35), replicas=1)
 ROWS = {
@@ -23,7 +23,6 @@ ROWS = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("set_up", ["default", "available"])
 @pytest.mark.parametrize("row", ROWS)
 def test_a_common_day_is_no_worse_than_with_stock(row, set_up) -> None:
@@ -31,7 +30,6 @@ def test_a_common_day_is_no_worse_than_with_stock(row, set_up) -> None:
     assert (verdict.is_writable, verdict.harms, verdict.broken) == (True, set(), None)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("row", ROWS)
 def test_paired_days_find_an_injected_bug_with_all_random_numbers(row, monkeypatch) -> None:
     its_day, function, harm = ROWS[row]
@@ -56,7 +54,6 @@ def test_a_replica_that_has_fallen_back_to_an_old_dump_waits_for_a_stalled_maste
     assert verdict_on(day(*faults, replicas=1, persistence=("rdb",), dump_ms=60_000)).saved_ms > 10_000
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("after_s", [5, 7, 9])
 def test_a_clean_reboot_without_an_in_sync_replica_is_a_sign_of_data_loss(after_s) -> None:
     assert suspected_losses(fault(Kind.REBOOT, MASTER, 4, 60), "aof", fault(Kind.BROKEN_LINK, REPLICAS, after_s))

@@ -110,6 +110,7 @@ def test_writes_that_a_replaced_master_accepts_in_vain_are_time_without_writes()
         assert end_ms - begin_ms >= 3000
 
 
+@pytest.mark.long
 def test_a_fault_waits_until_there_is_a_master_to_hit() -> None:
     for side in sides(a_day(DEATH, DEATH, hosts=5)):
         first, second = (text for _, text in side.report.notes)

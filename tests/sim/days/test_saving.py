@@ -34,6 +34,7 @@ def simulate(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("set_up", SET_UPS)
 def test_a_drawn_day_is_saved_completely(set_up) -> None:
     for day in (day_of(seed, set_up) for seed in range(30)):
@@ -92,7 +93,7 @@ def test_an_unmet_requirement_fails(simulate) -> None:
     assert "fails in 2 of 2 variants" in text
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_saving_names_the_faults_that_it_leaves_out(simulate) -> None:
     assert FAULT_ACTIONS.keys() >= RECORDED
     options = Options(seed=1, weights=(("freeze server", 1), ("info lag", 1)), pause_ms=500, faults_ms=4000)

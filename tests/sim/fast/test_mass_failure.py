@@ -17,7 +17,7 @@ from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.runs import build
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 DOWN_AFTER_MS = 2000
 WARM_UP_MS = 4000
@@ -84,7 +84,6 @@ def attempts(cluster: Cluster) -> int:
     [(3, {}, 500), (3, SLOW, SLOW_LIMIT_MS), (5, SLOW, SLOW_LIMIT_MS)],
     ids=["3 at once", "3 slow ones", "5 slow ones"],
 )
-@pytest.mark.long
 def test_a_hundred_masters_that_die_at_once_are_replaced_quickly(
     sentinels: int, speed: dict[str, Any], limit_ms: int
 ) -> None:
@@ -103,7 +102,6 @@ def busy(cluster: Cluster) -> None:
         sentinel.computes_us = BUSY_US
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("sentinels", "share"), [(3, 1.0), (3, 0.5), (5, 0.5)])
 def test_busy_sentinels_need_hardly_more_elections_than_masters_that_die(sentinels: int, share: float) -> None:
     cluster = crowd(2, int(40 / share), sentinels=sentinels, quorum=sentinels // 2 + 1, **SLOW)
@@ -145,7 +143,6 @@ def test_masters_are_replaced_when_the_first_candidate_dies_with_them() -> None:
     assert switched_after_ms(cluster, dead) <= 5000
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_mixed_quorum_replaces_many_masters_in_seconds(seed: int) -> None:
     """A stock candidate takes an epoch for each master, counts votes of the last one only and asks again."""

@@ -15,7 +15,7 @@ from trio_sentinel.sim.full.network import Endpoint
 from trio_sentinel.sim.search.full_runs import run_full, run_full_options
 from trio_sentinel.sim.search.report import Report
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 FIXED = (23, 217, 1082, 1481, 1505, 1509)
 """Seeds that found something once."""
@@ -27,7 +27,6 @@ def _check(report: Report) -> None:
     assert report.broken is None, "\n".join([*list(timeline(report, details=True))[-40:], report.line])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", FIXED)
 def test_a_known_seed_holds(seed: int) -> None:
     _check(run_full(seed))
@@ -46,13 +45,11 @@ def _in_another_process(seed: int, hash_seed: str) -> str:
 
 
 @pytest.mark.parametrize("seed", REPEATED)
-@pytest.mark.long
 def test_the_same_seed_gives_the_same_events_in_another_process(seed: int) -> None:
     """The order of tasks does not depend on the order of sets and on other effects of hashes."""
     assert _in_another_process(seed, "1") == _in_another_process(seed, "2")
 
 
-@pytest.mark.long
 def test_different_seeds_are_different_runs() -> None:
     assert run_full(1).event_hash != run_full(9).event_hash
 
@@ -66,7 +63,6 @@ def test_the_hash_covers_bytes_that_change_no_event(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("name", RUNTIME_DEFECTS)
-@pytest.mark.long
 def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     defect = RUNTIME_DEFECTS[name]
     defect.plant(monkeypatch)
@@ -82,7 +78,6 @@ def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) 
     pytest.fail(f"not found in {defect.seeds} seeds")
 
 
-@pytest.mark.long
 def test_without_a_planted_mistake_nothing_is_found() -> None:
     for weights, extra, many in {(one.weights, one.extra, one.many_masters) for one in RUNTIME_DEFECTS.values()}:
         _check(run_full_options(small(FIRST, weights, many_masters=many), extra))

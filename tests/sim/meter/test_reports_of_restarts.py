@@ -120,6 +120,7 @@ def after_a_crash(cluster: Cluster) -> set[str]:
     return {one.confirmed for one in reports(cluster)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("durable", "confirmed"), [(1, "kept"), (0, "unknown")])
 def test_a_crash_loses_no_confirmed_write_in_durable_mode(durable: int, confirmed: str) -> None:
     assert after_a_crash(running(durable=durable)) == {confirmed}

@@ -32,6 +32,7 @@ def test_avoidable_loss_stays_within_its_budget() -> None:
     assert len(measured.avoidable_seeds) <= BUDGET_RUNS, measured.seeds_by_cause
 
 
+@pytest.mark.long
 def test_a_broken_property_does_not_change_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     populate, without = runs.populate, runs.run_options(RESTARTS)
 

@@ -36,6 +36,7 @@ def test_the_checks_in_the_tasks_of_daemons_are_counted() -> None:
     assert run_full_options(Options(seed=1, faults_ms=0, stable_ms=0)).judgements.judged[7] > 0
 
 
+@pytest.mark.long
 def test_a_search_with_coverage_shows_the_counts(capsys: pytest.CaptureFixture[str]) -> None:
     main(["--seeds", "1..2", "--jobs", "1", "--coverage", "--no-shrink"])
     assert re.search(r"^  replay +[1-9][\d,]* +0$", capsys.readouterr().out, re.MULTILINE)

@@ -61,6 +61,7 @@ def test_the_settings_are_those_that_init_writes() -> None:
     assert OPTIONS.repl_timeout_ms == 1000 * int(server.get("repl-timeout", 60))
 
 
+@pytest.mark.long
 def test_the_available_set_up_differs_only_in_durability_and_its_days_have_the_same_settings() -> None:
     options, of_day = draw(1, "available"), day_of(1, "available").options_of("available")
     assert options == evolve(draw(1, "init"), profile="available", durable=0, dump_ms=1000)
@@ -80,6 +81,7 @@ def test_only_this_profile_has_serve_and_host_faults() -> None:
             assert dict(other.weights).keys().isdisjoint(HOST_FAULTS)
 
 
+@pytest.mark.long
 def test_a_tenth_of_the_seeds_picks_it_and_the_others_keep_their_runs() -> None:
     picked = [seed for seed in range(500) if draw(seed) != draw_without_serve(seed)]
     assert len(picked) == pytest.approx(50, abs=15)

@@ -11,6 +11,7 @@ from tests.tools import pairs
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
 
+@pytest.mark.long
 def test_each_pair_of_faults_has_a_run() -> None:
     frequent = [frozenset(name for name, weight in one.weights if weight == 5) for one in pairs.all_options(0)]
     assert len(frequent) == len(set(frequent)) == math.comb(len(FAULT_ACTIONS) - 1, 2)

@@ -17,7 +17,7 @@ from trio_sentinel.sim.search.durability import was_reachable
 from trio_sentinel.sim.search.options import Options, draw, with_appendfsync
 from trio_sentinel.sim.search.runs import run_options
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 
 @pytest.fixture(autouse=True)
@@ -39,7 +39,6 @@ def broken_by_brief_partitions(seed: int) -> str | None:
     return run_options(evolve(everysec(seed), weights=(("brief partition", 1),), **times)).broken
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("seed", "found"), [(7, "property 48"), (8, "property 46")])
 def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(
     seed: int, found: str, monkeypatch: pytest.MonkeyPatch
@@ -60,13 +59,11 @@ def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_ma
     assert (run_options(options).broken or "").startswith("property 46")
 
 
-@pytest.mark.long
 def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
     """In this run it still accepts writes after the promotion, and a power failure leaves only files to compare."""
     assert run_options(everysec(7101693)).broken is None
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", [7201171, 7501458])
 def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
     seed: int, monkeypatch: pytest.MonkeyPatch
@@ -80,7 +77,6 @@ def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
     assert any(map(was_reachable, run_options(options).overwritten))
 
 
-@pytest.mark.long
 def test_a_drained_replica_may_be_promoted_if_the_only_other_one_is_of_an_older_branch() -> None:
     """The old master has the higher write number here, which the check of property 41 must not count."""
     assert run_options(everysec(7101997)).broken is None

@@ -73,6 +73,7 @@ def test_an_outdated_decision_cancels_the_demotion(cluster: Cluster, monkeypatch
     assert (old.paused, old.master) == (False, None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("keeps", "expected"), [(True, "3 salvaged, 0 not"), (False, "0 salvaged, 3 not")])
 def test_serve_keeps_the_files(cluster: Cluster, keeps: bool, expected: str, monkeypatch, capsys) -> None:
     if not keeps:

@@ -315,6 +315,7 @@ def _addresses(cluster: Cluster) -> set[str]:
     return {sentinel.engine.state.masters[NAME].address.host for sentinel in cluster.sentinels.values()}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_q5_stock_with_an_epoch_without_its_address_ignores_the_new_master(flavour: Flavour) -> None:
     cluster = _after_an_epoch_without_its_address(flavour)

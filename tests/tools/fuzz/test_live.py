@@ -60,6 +60,7 @@ def test_what_was_sent_last_can_be_sent_again(tmp_path: Path, monkeypatch: pytes
     assert list(recording.read(written.keep())) == [(1, b"x\r\n\xff1"), (2, b"x\r\n\xff2"), (1, b"")]
 
 
+@pytest.mark.long
 @pytest.mark.real
 def test_a_moment_of_fuzz_finds_nothing(capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(live, "BURST_S", 0.5)

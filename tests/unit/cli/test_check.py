@@ -22,6 +22,7 @@ def conf(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("lines", "problem"),
     [
@@ -60,6 +61,7 @@ def test_a_taken_port_is_only_noted(tmp_path: Path) -> None:
             open_listeners(Directives(port=port, bind=("127.0.0.1",)))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("secret", [SECRET, f"\ufeff{SECRET}\r\n", f'# of the team\n"{SECRET}"\n'])
 def test_the_fingerprint_of_a_secret_is_shown_and_never_the_secret(conf: Path, secret: str) -> None:
     conf.with_name("sentinel.toml").write_text('[peers]\nsecret_file = "secret"\n')
@@ -70,6 +72,7 @@ def test_the_fingerprint_of_a_secret_is_shown_and_never_the_secret(conf: Path, s
     assert SECRET not in out
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["sentinel.conf", "sentinel.toml", "users.acl", "more.conf"])
 def test_a_byte_order_mark_is_skipped_in_every_file(conf: Path, name: str) -> None:
     texts = {

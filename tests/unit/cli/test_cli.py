@@ -349,6 +349,7 @@ def test_check_says_how_names_are_allowed(conf: Path) -> None:
     )
 
 
+@pytest.mark.long
 def test_check_tells_what_is_wrong(conf: Path) -> None:
     status, out, err = run("check", str(conf), "--port", "0")
     assert (status, err) == (1, "problem: Configured to not listen anywhere, exiting.\n")
@@ -360,6 +361,7 @@ def test_check_tells_what_is_wrong(conf: Path) -> None:
     assert "Usage" in run("check")[2]
 
 
+@pytest.mark.long
 def test_check_tries_a_save_and_says_how_it_is_done(conf: Path, tmp_path: Path) -> None:
     assert f"  keeps its state in {conf} (replaced atomically on each save)\n" in run("check", str(conf))[1]
     state = tmp_path / "state"
@@ -490,6 +492,7 @@ def test_a_disk_that_hangs_does_not_hold_up_the_end(start: Start, conf: Path) ->
     assert not pid_file.exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("raised", "status", "said"),
     [

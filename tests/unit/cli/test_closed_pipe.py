@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("words", [("--help",), ("completion", "bash"), ("check", "FILE")])
 def test_a_closed_pipe_ends_a_command_in_silence(tmp_path: Path, words: tuple[str, ...]) -> None:
     (conf := tmp_path / "sentinel.conf").write_text("port 14999\nbind 127.0.0.1\nsentinel monitor m 10.0.0.5 1 2\n")

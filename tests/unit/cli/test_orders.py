@@ -293,6 +293,7 @@ def test_status_warns_of_a_pause_of_days(
     assert ("WARNING: it lasts" in shown) == warns
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("durable", [0, 1])
 def test_forget_says_if_a_holder_stays_listed_in_an_outage(durable: int, capsys: pytest.CaptureFixture[str]) -> None:
     with LocalDeployment(durable=durable) as made:
@@ -312,6 +313,7 @@ def test_a_repeated_drain_keeps_its_reason(deployment: LocalDeployment, capsys: 
     assert first["orders"][0]["origin"] == second["orders"][0]["origin"]
 
 
+@pytest.mark.long
 def test_forgetting_a_sentinel_by_its_address_can_be_repeated(capsys: pytest.CaptureFixture[str]) -> None:
     with LocalDeployment(down_after=0.5) as made:
         words = ("forget", "mymaster", at(made, 2), at(made, 0))

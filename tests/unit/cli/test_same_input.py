@@ -153,6 +153,7 @@ def values_of(argument: Argument) -> st.SearchStrategy[tuple[Any, str]]:
     return WORDS.map(lambda word: (word, word))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", WITH_ACTION.values(), ids=WITH_ACTION)
 @given(data=st.data())
 def test_all_three_read_any_values_alike(command: OperatorCommand, data: st.DataObject) -> None:

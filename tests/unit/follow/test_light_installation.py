@@ -56,11 +56,13 @@ def unpacked_sdist(source: Path, into: Path) -> Path:
     return into / archive.name.removesuffix(".tar.gz")
 
 
+@pytest.mark.long
 def test_the_sdist_of_the_whole_has_what_its_makefile_installs(tmp_path: Path) -> None:
     wanted = set(re.findall(r"requirements[\w-]*\.lock", (ROOT / "Makefile").read_text()))
     assert {path.name for path in unpacked_sdist(ROOT, tmp_path).glob("*.lock")} == wanted
 
 
+@pytest.mark.long
 def test_a_program_needs_nothing_of_a_sentinel(tmp_path: Path) -> None:
     source = ROOT / "trio_sentinel" / "follow"
     with zipfile.ZipFile(build("wheel", source, tmp_path)) as wheel:

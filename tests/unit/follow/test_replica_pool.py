@@ -49,6 +49,7 @@ def wait_read_from(client: redis.Redis, wanted: set[Address]) -> None:
         time.sleep(0.05)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["kill", "freeze", "partition"])
 def test_reads_go_on_at_another_replica(deployment: LocalDeployment, master: BlockingMaster, fault: str) -> None:
     client = redis.Redis.from_pool(master.replica_pool())

@@ -25,6 +25,7 @@ def where(api: MockApi) -> Address | None:
     return None if known is None else Address(api.leads_to()[0], known["ports"][0]["port"])
 
 
+@pytest.mark.long
 def test_the_service_leads_to_the_master_before_and_after_a_failover(tmp_path: Path) -> None:
     async def follow() -> None:
         master = deployment.master

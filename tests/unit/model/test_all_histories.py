@@ -128,5 +128,6 @@ def test_a_server_with_more_of_the_writes_that_count_has_the_higher_position() -
     assert counts["wrong"] == 0
 
 
+@pytest.mark.long
 def test_the_check_finds_that_offsets_alone_are_wrong() -> None:
     assert judged(2, lambda state: lambda point: point.offset)["wrong"] > 0

@@ -83,6 +83,7 @@ def test_the_wait_for_the_first_candidate_is_short_while_it_says_that_the_master
     assert stood(kit)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lacking", ["priority", "link", "all", "data", "loaded"])
 def test_who_sees_nobody_to_promote_leaves_it_to_those_who_do(lacking: str) -> None:
     kit = given(replicas=0 if lacking == "all" else 1)

@@ -28,6 +28,7 @@ def without_its_replica(length_ms, **more):
     return kit
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sentinel", ["runs", "restarts", "is reset"])
 def test_a_restart_does_not_make_a_stale_replica_eligible(sentinel) -> None:
     kit = without_its_replica(80_000)

@@ -106,6 +106,7 @@ def test_a_newcomer_may_come_before_the_old_one_goes() -> None:
     assert [one.address for one in wait(kit, HOUR_MS + 4 * MINUTE_MS)] == [R1]  # type: ignore[union-attr]
 
 
+@pytest.mark.long
 def test_a_replica_that_came_long_ago_takes_no_place() -> None:
     kit = given(peers=2, replicas=2)
     replica_comes(kit, R3)
@@ -142,6 +143,7 @@ def test_who_is_lost_for_a_week_is_forgotten_without_a_successor(monkeypatch: py
     assert (set(kit.master.replicas), set(kit.master.peers)) == ({R1}, {P2})
 
 
+@pytest.mark.long
 def test_a_crashed_master_is_kept_for_a_day() -> None:
     """If it came back it would be a master beside the new one."""
     kit = given(peers=2, replicas=2)
@@ -231,6 +233,7 @@ def test_a_forgotten_sentinel_that_comes_back_counts_again() -> None:
     assert P1 in kit.master.peers
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("restarted", [False, True])
 def test_a_restart_forgets_nobody_who_may_come_back(restarted: bool) -> None:
     """Who is in the file was there before, so it takes no place."""

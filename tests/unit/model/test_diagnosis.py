@@ -32,6 +32,7 @@ def diagnosis(kit):
     return test_outage.report(kit).masters[0].diagnosis
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("code", SITUATIONS, ids=lambda code: code.name)
 def test_every_situation_has_one_step_and_an_incident_no_other(code: Code) -> None:
     (master,) = test_outage.report(SITUATIONS[code][1]()).masters

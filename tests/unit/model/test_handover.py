@@ -140,6 +140,7 @@ def test_a_master_that_dies_before_it_hands_over_is_replaced(linked: bool) -> No
     assert kit.master.failover is not None and kit.master.failover.mode is FailoverMode.AUTOMATIC
 
 
+@pytest.mark.long
 def test_a_handover_that_may_be_done_is_not_called_off() -> None:
     """The candidate fell silent: it may be master already. Two masters are worse than a pause that runs out."""
     kit = coordinated()

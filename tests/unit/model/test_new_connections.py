@@ -8,6 +8,7 @@ from trio_sentinel.model.observe.probes import new_connections
 from trio_sentinel.model.records.override_kinds import Pause
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("obstacle", [None, "pause", "changed password"])
 def test_it_reconnects_when_the_replicas_cannot(obstacle, monkeypatch):
     monkeypatch.setattr(new_connections, "_fails_to_connect", lambda *_: False)  # until the call below

@@ -131,6 +131,7 @@ def test_a_replica_is_stale_by_the_limit_of_stock_and_after_five_minutes_at_most
     assert ranking(kit) == (None, {R1: Code.CUT_OFF})
 
 
+@pytest.mark.long
 def test_the_time_after_the_death_of_the_master_does_not_count() -> None:
     """All replicas lost their links together, and the sentinels were started again only now."""
     kit = given(replicas=1)

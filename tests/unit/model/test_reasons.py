@@ -105,6 +105,7 @@ OF_THE_COMMAND_LINE = PAGE.read_text().partition("## Reasons of the command line
 OF_A_STATUS = [row for row in Code if row.value == row.code and f"\n| `{row.code}` |" not in OF_THE_COMMAND_LINE]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("code", OF_A_STATUS, ids=lambda code: code.value)
 def test_the_operator_reads(code: Code) -> None:
     told, make = SITUATIONS[code]

@@ -226,6 +226,7 @@ def test_silence_counts_from_the_first_unanswered_ping_to_the_millisecond(pings_
     assert kit.wait(1).one(e.WentDown).at_ms == since_ms + DOWN_AFTER_MS + 1
 
 
+@pytest.mark.long
 def test_probes_of_one_link_leave_together() -> None:
     """PUBLISH is sent with every second PING, INFO with every tenth: one write."""
     kit = given()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from tests.unit.model.given import (
@@ -234,6 +235,7 @@ def test_a_sentinel_that_did_not_know_the_sender_yet_is_soon_told_again() -> Non
 # ---------------------------------------------------------------- pause
 
 
+@pytest.mark.long
 def test_a_dead_master_is_not_replaced_while_it_is_paused_and_that_is_told() -> None:
     kit = given()
     pause(kit, 10 * MINUTE_MS)

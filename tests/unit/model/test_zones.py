@@ -129,6 +129,7 @@ def test_a_failover_does_not_wait_for_a_replica_in_an_excluded_zone(exclude, wai
     assert [one.address for one in kit.log if isinstance(one, e.ReplicaSelected)] == ([] if waits else [R2])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("exclude", [(), ("b",)])
 def test_durable_mode_falls_back_on_a_drained_replica_unless_its_zone_is_excluded(exclude, monkeypatch):
     monkeypatch.setattr(standing, "is_drained", lambda *_: False)  # this is the exception to safety property 41

@@ -68,6 +68,7 @@ def test_the_name_of_a_receiver_has_nothing_of_its_address() -> None:
     assert [one.name for one in receivers_of(Notify(urls=urls))] == ["url 1 (slack)", "url 2", "url 3"]
 
 
+@pytest.mark.long
 def test_notify_test_reaches_a_webhook_and_a_service_of_apprise(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -130,6 +131,7 @@ async def test_bytes_that_are_not_utf_8_and_control_characters_are_escaped_as_in
     assert sent["master"] == "Z\ufffdrich", "as in all other JSON"
 
 
+@pytest.mark.long
 async def test_a_mail_shows_the_text_as_it_was_written() -> None:
     mails: list[bytes] = []
 

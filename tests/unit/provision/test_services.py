@@ -137,6 +137,7 @@ async def is_killed(host: Host, text: str, step: int) -> bool:
     return next(steps) > step
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reboots", [False, True])
 @pytest.mark.parametrize(("killed", "then"), [("new", "new"), ("new", "old"), ("bad", "bad"), ("bad", "old")])
 async def test_the_next_run_completes_or_undoes_one_that_was_killed_at_any_step(

@@ -143,6 +143,7 @@ def after_a_cold_start(seed: int, *, power_fails: bool, with_sentinels: bool, du
     return cluster
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("with_sentinels", [False, True])
 @pytest.mark.parametrize("seed", range(4))
 def test_a_cold_start_is_one_finished_entry_with_its_downtime(seed: int, with_sentinels: bool) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.model.given import given
 from trio_sentinel.model.inputs import ConfigSaveFailed
 from trio_sentinel.model.observations import Stranger
@@ -34,6 +36,7 @@ def test_the_failover_that_was_foretold_happens() -> None:
     assert {report.address for report in told(cluster)} == {successor}
 
 
+@pytest.mark.long
 def test_the_reasons_can_be_asked_for_at_every_moment_of_a_failover() -> None:
     cluster = simple_cluster(3, down_after_ms=2000)
     seen: set[str] = set()

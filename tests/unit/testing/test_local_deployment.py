@@ -195,6 +195,7 @@ with LocalDeployment() as deployment:
 """
 
 
+@pytest.mark.long
 def test_nothing_is_left_when_the_test_process_is_killed() -> None:
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     done = subprocess.run([sys.executable, "-c", KILLED], capture_output=True, text=True, env=env, check=False)
@@ -217,6 +218,7 @@ with LocalDeployment(sentinels=1, replicas=0):
 """
 
 
+@pytest.mark.long
 def test_a_process_that_the_test_has_forked_does_not_hold_up_the_end() -> None:
     """Multiprocessing forks, and the child has all open files of the test."""
     env = {**os.environ, "PYTHONPATH": str(ROOT), "PYTHONWARNINGS": "ignore"}

@@ -168,6 +168,7 @@ def test_it_fails_over_on_virtual_time() -> None:
         trio.run(_fails_over, clock, clock=clock)
 
 
+@pytest.mark.long
 @pytest.mark.real
 def test_it_fails_over_for_real() -> None:
     with LocalDeployment(server=[sys.executable, str(EXAMPLE)]) as deployment:

@@ -19,7 +19,7 @@ from trio_sentinel import OutcomeUnknown, WriteRefused, follow_master
 from trio_sentinel.testing import CLIENT, LocalDeployment
 from trio_sentinel.testing.network import Network
 
-pytestmark = [pytest.mark.real, pytest.mark.local_deployment(durable=1, relay=True)]
+pytestmark = [pytest.mark.real, pytest.mark.local_deployment(durable=1, relay=True), pytest.mark.long]
 
 
 def test_a_relay_needs_durable_mode() -> None:

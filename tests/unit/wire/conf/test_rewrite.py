@@ -509,6 +509,7 @@ def ordered(known: Directives, snapshot: Snapshot) -> tuple[Directives, Snapshot
     return replace(known, users=tuple(sorted(known.users))), replace(snapshot, masters=tuple(by_name))
 
 
+@pytest.mark.long
 @given(snapshots(), snapshots(), general(), st.sampled_from((b"", EXAMPLE_C, b"# x\n\n\nport 1\n\ntimeout 3\nhz 10")))
 @settings(deadline=None, max_examples=40, suppress_health_check=list(HealthCheck))
 def test_what_is_written_is_read_again(before: Snapshot, after: Snapshot, known: Directives, old: bytes) -> None:
