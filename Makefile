@@ -1,7 +1,7 @@
 # Everything here sets itself up: it needs make, and a Python >= 3.11 that can create virtual environments.
 #   make demo    watch three sentinels fail over a killed master
 #   make test    lint, types, import contracts, then all tests but the long ones
-#   make long    the long tests: injected bugs, searches, and whole scenarios (.ci/run runs both)
+#   make long    the long tests: searches, whole scenarios, and older servers (.ci/run runs both)
 #   make quick   the quick tests only, without real servers
 #   make servers the tests that depend on the server's behaviour, on another version (SERVER=/path/to/redis-server)
 #   make check   lint, types and import contracts only
@@ -21,7 +21,8 @@ PYTHON ?= python3
 VENV ?= .venv
 JOBS ?= 2
 # Most of the time the tests wait for real servers, so more processes than cores keep the cores busy.
-TEST_JOBS ?= 6
+# `make test` mostly computes, and each process needs seconds to collect the tests.
+TEST_JOBS ?= $(if $(filter test,$@),4,6)
 # The tests start a thousand Python processes. Without cached bytecode, each compiles the package again.
 unexport PYTHONDONTWRITEBYTECODE
 BIN := $(VENV)/bin
