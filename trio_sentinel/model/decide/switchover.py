@@ -56,19 +56,11 @@ def begin(
     reason = next(switchover_blockers(s, master, asked.to, force=asked.force), None)
     if reason is not None:
         return Refused(reason)
-    return tuple(start(s, master, FailoverMode.COORDINATED, before or order_of(s, master, asked)))
-
-
-def order_of(s: Situation, master: Master, asked: SwitchoverAsked) -> Switchover:
-    """The switchover for a request that has just arrived."""
     to = None if asked.to is None else replica_at(s, master, asked.to)
-    return Switchover(to=to, until_ms=s.now_ms + asked.timeout_ms, origin=asked.origin, force=asked.force)
-
-
-def awaits_peer(s: Situation, master: Master, to: Address | None) -> bool:
-    """Whether another sentinel is moving the master, and may thereby fulfil a request for `to`."""
-    is_known = to is None or replica_at(s, master, to) is not None
-    return is_known and master.failover is None and not master.s_down and candidacy.is_led_elsewhere(s, master)
+    order = Switchover(to=to, until_ms=s.now_ms + asked.timeout_ms, origin=asked.origin, force=asked.force)
+    if before is not None:
+        order = before
+    return tuple(start(s, master, FailoverMode.COORDINATED, order))
 
 
 def check(s: Situation, master: Master, start: Start) -> Iterator[Event]:

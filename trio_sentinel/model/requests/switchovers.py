@@ -9,7 +9,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide.switchover import awaits_peer
 from trio_sentinel.model.effects import Answer, Moved
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import NEVER_MS
@@ -55,8 +54,6 @@ class _Move(Struct, eq=False):
     order: Switchover | None = None
     again_at_ms: Millis | None = None
     """When it is retried, because something was late."""
-    is_queued: bool = False
-    """Whether its first attempt waits for the switchover of another sentinel."""
 
 
 class Switchovers:
@@ -73,12 +70,6 @@ class Switchovers:
         old = self._s.state.masters[asked.name].address
         self._moves[asked.name] = _Move(asked, self._shown(old), self._s.now_ms, order=self._order(asked.name))
 
-    def queue(self, asked: SwitchoverAsked, order: Switchover) -> Iterator[Answer]:
-        """Like `begin`, but it starts only if the sentinel that is moving the master stops without success."""
-        yield from self.begin(asked)
-        move = self._moves[asked.name]
-        move.order, move.is_queued, move.again_at_ms = order, True, self._s.now_ms + AGAIN_MS
-
     def _order(self, name: str) -> Switchover | None:
         running = self._s.state.masters[name].failover
         return None if running is None else running.order
@@ -87,10 +78,7 @@ class Switchovers:
         """What must be ordered again now, with the last order."""
         for name, move in tuple(self._moves.items()):
             if move.again_at_ms is not None and self._s.now_ms >= self._again_at_ms(name, move):
-                if move.is_queued and awaits_peer(self._s, self._s.state.masters[name], move.asked.to):
-                    move.again_at_ms = self._s.now_ms + AGAIN_MS
-                    continue
-                move.again_at_ms, move.is_queued = None, False
+                move.again_at_ms = None
                 assert move.order is not None
                 yield move.asked, move.order
                 move.order = self._order(name) if name in self._s.state.masters else None
@@ -98,8 +86,6 @@ class Switchovers:
     def _again_at_ms(self, name: str, move: _Move) -> Millis:
         """When a switchover is retried. One that another sentinel leads is left time to succeed, and to be heard of."""
         assert move.again_at_ms is not None and move.order is not None
-        if move.is_queued:
-            return min(move.again_at_ms, move.order.until_ms)
         master = self._s.state.masters[name]
         at_ms = max(move.again_at_ms, candidacy.next_attempt_at_ms(self._s, master))
         return min(at_ms, move.order.until_ms - LEAST_MS)
@@ -157,12 +143,10 @@ class Switchovers:
                 pass
 
     def check(self) -> Iterator[Answer]:
-        """Answer for the moves whose replicas take long to follow the new master, or that time out in the queue."""
+        """Answer for the moves whose replicas take long to follow the new master."""
         for name, move in tuple(self._moves.items()):
             if move.new is not None and self._s.now_ms - move.released_at_ms > FOLLOWING_MS:
                 yield self._end(name, move, follow=False)
-            elif move.is_queued and self._s.now_ms >= move.began_ms + move.asked.timeout_ms:
-                yield self._fail(name, move, "another sentinel may still be leading one. See trio-sentinel status")
 
     def _risks(self, name: str, sent: e.PromotionSent) -> tuple[Reason, ...]:
         """Why the server that is being promoted may lose data, although it has the whole replication stream."""
