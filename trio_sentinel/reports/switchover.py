@@ -25,7 +25,7 @@ from trio_sentinel.model.values import Address, Millis
 
 SwitchoverResult: TypeAlias = Literal["moved", "unchanged", "possible", "refused", "given-up"]
 """``unchanged``: the target was already the master. A plan is ``possible`` or ``refused``; a real request can be
-refused too. After ``given-up``, the old master stays in place."""
+refused too. After ``given-up``, the old master stays in place, unless another failover replaces it."""
 
 
 class SwitchoverReport(Struct, frozen=True, kw_only=True):
@@ -46,7 +46,7 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     """What is wrong with the new master's relay. In a plan also how the new master differs from the old one, and which
     servers could not replicate from it."""
     risks: tuple[Reason, ...] = ()
-    """Why a forced switchover may lose data. If empty, no acknowledged write is lost."""
+    """Why a forced switchover may lose data. If empty after ``moved``, no acknowledged write is lost."""
 
 
 def report_of_move(master: str, moved: Moved) -> SwitchoverReport:

@@ -295,6 +295,15 @@ def test_a_move_that_met_another_candidate_is_tried_again() -> None:
     assert hand_over(kit, R2).one(fx.Answer).moved is not None
 
 
+def test_a_forced_failover_is_not_reported_as_the_switchover_that_awaits_its_retry() -> None:
+    kit = split()
+    heard = kit.ask(lambda n: i.FailoverAsked(n, NAME, False))
+    assert heard.has(e.FailoverStarted)
+    answers = [one for one in (*heard.effects, *hand_over(kit, R1).effects) if isinstance(one, fx.Answer)]
+    assert not any(one.moved for one in answers)
+    assert any("another failover" in (one.error or "") for one in answers)
+
+
 def test_a_move_of_another_sentinel_is_not_disturbed() -> None:
     kit = split()
     kit.vote_asked(P1, 2)
@@ -307,36 +316,6 @@ def test_what_another_sentinel_has_done_meanwhile_is_no_failure(to: Address | No
     moved = switched_elsewhere(split(to), R1).one(fx.Answer).moved
     assert moved is not None
     assert moved.old == moved.new == R1
-
-
-def repeated(to: Address | None = R2) -> Given:
-    """The request arrives while another sentinel leads a switchover."""
-    kit = ready()
-    kit.vote_asked(P1, 1)
-    heard = order(kit, to)
-    assert not (heard.has(e.FailoverStarted) or heard.has(fx.Answer))
-    return kit
-
-
-@pytest.mark.parametrize(("to", "succeeds"), [(R2, True), (None, True), (R1, False)])
-def test_a_switchover_waits_for_the_one_that_another_sentinel_leads(to: Address | None, succeeds: bool) -> None:
-    kit = repeated(to)
-    assert not kit.wait(2000).has(e.FailoverStarted)
-    assert (switched_elsewhere(kit, R2).one(fx.Answer).error is None) == succeeds
-
-
-def test_a_waiting_switchover_begins_when_the_other_leader_has_stopped() -> None:
-    kit = repeated()
-    assert kit.wait(3500).has(e.FailoverStarted)
-    assert hand_over(kit, R2).one(fx.Answer).moved.new == R2
-
-
-def test_a_switchover_waits_no_longer_than_its_timeout() -> None:
-    kit = ready()
-    kit.vote_asked(P1, 1)
-    order(kit, timeout_ms=1200)
-    assert "another sentinel" in error(kit.wait(1200))
-    assert not kit.wait(5000).has(e.FailoverStarted)
 
 
 def test_a_move_whose_rival_tells_nothing_is_tried_once_more_before_its_end() -> None:

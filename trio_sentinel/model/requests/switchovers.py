@@ -109,6 +109,9 @@ class Switchovers:
         if isinstance(event, e.FailoverAborted) and move.paused_at_ms is not None:
             move.held_ms, move.paused_at_ms = move.held_ms + event.at_ms - move.paused_at_ms, None
         match event:
+            case e.FailoverStarted() if move.again_at_ms is not None and not move.asked.rescue:
+                # It is not the retry, so its result must not be reported as a switchover without loss.
+                yield self._fail(name, move, "another failover or a later request has replaced it")
             case e.PromotionSent():
                 move.risks = self._risks(name, event)
             case e.WritersPaused():
