@@ -34,6 +34,13 @@ def send_fin(sock: socket.socket) -> None:
         sock.shutdown(socket.SHUT_WR)
 
 
+def is_ended_by_peer(sock: socket.socket) -> bool:
+    """Even behind unread bytes."""
+    poll = select.poll()
+    poll.register(sock, select.POLLRDHUP)
+    return bool(poll.poll(0))
+
+
 class Process:
     """A server or a sentinel."""
 
@@ -96,9 +103,7 @@ class Socket(socket.socket):
     def getsockopt(self, level, *option):
         if level != socket.IPPROTO_TCP:
             return super().getsockopt(level, *option)
-        poll = select.poll()
-        poll.register(self, select.POLLRDHUP)
-        return bytes([TCP_CLOSE_WAIT if poll.poll(0) else TCP_ESTABLISHED])
+        return bytes([TCP_CLOSE_WAIT if is_ended_by_peer(self) else TCP_ESTABLISHED])
 
 
 class Network(SystemSockets):

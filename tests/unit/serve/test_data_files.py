@@ -303,6 +303,15 @@ def test_no_record_of_the_previous_files_describes_a_backup(conf: ServerConf, tm
     assert not any(path.exists() for path in records) and not data_files.was_stop_noted(conf)
 
 
+def test_the_record_of_the_last_stop_does_not_vouch_for_a_converted_dump(conf: ServerConf) -> None:
+    """`serve` may be killed before it notes the start."""
+    write_aof(conf)
+    note_stop(conf)
+    Path(conf.dump).write_bytes(dump(later_s=60))
+    data_files.convert_dump(conf)
+    assert not data_files.was_stop_noted(conf)
+
+
 def test_a_converted_dump_is_a_writable_copy_with_the_same_owner(conf: ServerConf) -> None:
     (source := Path(conf.dump)).write_bytes(dump())
     source.chmod(0o440)

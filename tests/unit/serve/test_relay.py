@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import trio
 
-from tests.unit.serve.fake_network import send_fin
+from tests.unit.serve.fake_network import is_ended_by_peer, send_fin
 from tests.unit.serve.relayed import CONF, ELSEWHERE, HERE, LOOPBACK, OK, PUBLIC, SENTINELS, Relayed, settle
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.servers.durable import fence
@@ -128,6 +128,17 @@ async def test_a_connection_that_is_being_opened_ends_with_its_term(relay, autoj
     relay.master.role = "slave"
     send_fin(relay.master.sessions[0].stream.socket)
     assert (await client.read(after_s=0.1), client.is_closed, "late" in relay.master.keys) == (b"", True, False)
+
+
+async def test_a_request_that_is_buffered_in_the_relay_ends_with_its_term(relay, autojump_clock):
+    client = await relay.client()
+    relay.master.is_frozen = True
+    assert await client.send(resp.bulks(["SET", "large", LARGE]))
+    (tunnel,) = (one for one in relay.master.sessions if not hasattr(one, "is_relay"))
+    assert not is_ended_by_peer(tunnel.stream.socket)
+    relay.master.sessions[0].scope.cancel()
+    await settle()
+    assert is_ended_by_peer(tunnel.stream.socket), "the relay would still send requests to the server"
 
 
 async def test_idle_clients_of_a_demoted_master_are_disconnected(relay, autojump_clock):

@@ -17,6 +17,7 @@ from tests.unit.runtime.sockets.running import open_reactor
 from trio_sentinel.interfaces import Transport
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.runtime.sockets.tls import TlsTransport
+from trio_sentinel.runtime.sockets.transport import SocketTransport
 
 
 @attrs.define(eq=False)
@@ -125,6 +126,14 @@ async def test_both_sides_exchange_data_and_close(certificates: Certificates) ->
         server.transport.close()
         await wait_until(lambda: reactor.connections == 0)
         assert client.events == []
+
+
+@pytest.mark.parametrize("is_silent", [False, True])
+async def test_a_silent_host_is_noticed_through_tls(certificates: Certificates, monkeypatch, is_silent: bool) -> None:
+    monkeypatch.setattr(SocketTransport, "is_unacknowledged", lambda _: is_silent)
+    async with open_reactor() as reactor:
+        _, client = await TlsConnection(reactor, certificates).both_handlers()
+        assert client.transport.is_unacknowledged() is is_silent
 
 
 async def test_the_name_in_a_client_certificate_can_be_read(certificates: Certificates) -> None:
