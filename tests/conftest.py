@@ -6,6 +6,7 @@ import gc
 import os
 import re
 import signal
+import sys
 from collections import Counter
 
 import hypothesis
@@ -50,6 +51,12 @@ def pytest_collection_finish() -> None:
     """The simulator allocates quickly, and each full garbage collection would walk through all collected tests."""
     gc.freeze()
     gc.set_threshold(50_000)
+
+
+def pytest_sessionfinish() -> None:
+    """A sentinel that stops lets its scripts run on. Unless they are reaped, Python warns of them when it exits."""
+    for script in getattr(sys.modules.get("trio_sentinel.adapters.processes"), "_abandoned", ()):
+        script.poll()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
