@@ -11,6 +11,7 @@ from collections import Counter
 
 import hypothesis
 import pytest
+import trio
 
 # No test fails because the machine is busy, or because of the examples that one run happens to draw.
 hypothesis.settings.register_profile("no deadline", deadline=None, derandomize=True)
@@ -55,8 +56,12 @@ def pytest_collection_finish() -> None:
 
 def pytest_sessionfinish() -> None:
     """A sentinel that stops lets its scripts run on. Unless they are reaped, Python warns of them when it exits."""
-    for script in getattr(sys.modules.get("trio_sentinel.adapters.processes"), "_abandoned", ()):
+
+    async def poll(script: trio.Process) -> None:
         script.poll()
+
+    for script in getattr(sys.modules.get("trio_sentinel.adapters.processes"), "_abandoned", ()):
+        trio.run(poll, script)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
