@@ -69,7 +69,9 @@ def main() -> int:
         for name in ("hypothesis", "trio"):  # forks need not import them again
             importlib.import_module(name)
         reach = _recorded(options, chosen)
-        return 1 if reach is None else _try_all(options, chosen, reach, [one for one in earlier if is_caught(one)])
+        retried = {one.key for one in chosen}
+        caught = [one for one in earlier if is_caught(one) and one.mutant.key not in retried]
+        return 1 if reach is None else _try_all(options, chosen, reach, caught)
 
 
 def _recorded(options: argparse.Namespace, chosen: list[Mutant]) -> dict[str, Reach] | None:
@@ -190,7 +192,7 @@ def is_caught(result: Result) -> bool:
 def again(paths: Sequence[Path], earlier: Sequence[Result]) -> list[Mutant]:
     """The mistakes that nothing noticed in an earlier run, as far as their lines are still there."""
     missed = {one.mutant.key for one in earlier if not is_caught(one)}
-    return list({one.key: one for one in sample(paths, 0, 0) if one.key in missed}.values())
+    return [one for one in sample(paths, 0, 0) if one.key in missed]  # equal lines of a function share a key
 
 
 def judged(plan: Plan, end: End) -> Result:
