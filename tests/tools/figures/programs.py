@@ -51,10 +51,10 @@ PAIRED_DAYS: Final = {
 }
 DURABLE_DAYS: Final = {
     "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
-    "of those, durable mode is not, and its wait protects nothing": r"\n  findings +(.*)",
+    "of those, the durable set-up is not, and its wait protects nothing": r"\n  findings +(.*)",
     "of those, the same with three sets of random numbers": r"nothing protected +(.*?\))",
-    "of those, durable mode is not, and its wait protects something": r"protective waits to the end +(.*)",
-    "days on which durable mode is more than 3 s slower": r"more than 3 s slower +(.*)",
+    "of those, the durable set-up is not, and its wait protects something": r"protective waits to the end +(.*)",
+    "days on which the durable set-up is more than 3 s slower": r"more than 3 s slower +(.*)",
     "of those, no replica could confirm the writes that Redis Sentinel allows": r"protecting the fence +(.*)",
     "of those, it awaits the only server with a confirmed write": r"protecting a confirmed write +(.*)",
     "of those, it keeps a dataset that Redis Sentinel erases": r"protecting a dataset +(.*)",
@@ -122,7 +122,9 @@ def default_mode(seed: int) -> str:
     ours, stock = output.split("== Data loss with Redis Sentinel")
     only = (_found(f"loss only with {name}{_RUNS_THAT}", stock) for name in ("trio-sentinel", "Redis Sentinel"))
     rows = [*_rows(DEFAULT_MODE, ours, stock), ("runs with an avoidable loss on this side only", *only)]
-    return table((f"{RUNS:,} runs from seed {seed}", "default mode", "Redis Sentinel"), [*rows, (*_broken(output), "")])
+    return table(
+        (f"{RUNS:,} runs from seed {seed}", "trio-sentinel", "Redis Sentinel"), [*rows, (*_broken(output), "")]
+    )
 
 
 def recommended(seed: int) -> str:
@@ -149,14 +151,14 @@ def paired_days(seed: int) -> str:
 def durable_days(seed: int) -> str:
     """The same for durable mode, with what its waits protect."""
     output = _output(f"trio_sentinel simulate --plain --paired-days durable --seeds {seed}..{seed + DAYS - 1}")
-    return table((f"{DAYS:,} days from seed {seed}", "durable mode"), _rows(DURABLE_DAYS, output))
+    return table((f"{DAYS:,} days from seed {seed}", "durable"), _rows(DURABLE_DAYS, output))
 
 
 def history(seed: int) -> str:
     """The history checker, on all sides."""
     _, _, *lines = _table_in(_output(f"tests.lab history --seed {seed} --rounds 6 --sides stock default durable"))
     cells = {row[0]: row[:0:-1] for row in ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)}
-    head = (f"seed {seed}", "Redis Sentinel", "default mode", "durable mode")
+    head = (f"seed {seed}", "Redis Sentinel", "drop-in or available", "durable")
     return table(head, ((name, *cells[name]) for name in HISTORY))
 
 
