@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 from weakref import WeakSet
@@ -97,7 +97,7 @@ class Entrance:
     """To its relay or its discovery port; opened and closed with this one."""
     address: Address = field(init=False)
     _reserved: socket.socket = field(init=False)
-    _listening: trio.CancelScope | None = None
+    _listening: ExitStack = field(factory=ExitStack)
     _sockets: WeakSet[trio.socket.SocketType] = field(factory=WeakSet)
 
     def __attrs_post_init__(self) -> None:
@@ -123,17 +123,16 @@ class Entrance:
 
     def open(self, nursery: trio.Nursery) -> None:
         """Accept connections in tasks of `nursery`, until `close`."""
-        listener = self._bind(self.address.port)
-        listener.listen(BACKLOG)
-        self._listening = trio.CancelScope()
-        nursery.start_soon(self._accept, trio.socket.from_stdlib_socket(listener), self._listening, nursery)
+        listener, accepting = trio.socket.from_stdlib_socket(self._bind(self.address.port)), trio.CancelScope()
+        self._listening.enter_context(listener).listen(BACKLOG)
+        self._listening.callback(accepting.cancel)
+        nursery.start_soon(self._accept, listener, accepting, nursery)
         if self.second is not None:
             self.second.open(nursery)
 
     def close(self) -> None:
         """Refuse connections from now on. The open ones end with the process."""
-        if self._listening is not None:
-            self._listening.cancel()
+        self._listening.close()  # not left to the task, because `open` may follow before that runs
         if self.second is not None:
             self.second.close()
 
