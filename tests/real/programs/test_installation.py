@@ -69,15 +69,15 @@ def test_every_command_starts_or_names_its_extra(install) -> None:
         assert run(f"{command} --help")[0] == 0, command
     Path("sentinel.conf").write_text("port 0\nunixsocket sentinel.sock\n")
     Path("web.toml").write_text('[http]\nlisten = "127.0.0.1:9"\n')
-    Path("notify.toml").write_text('[notify]\nurls = ["json://127.0.0.1:9"]\n')
     for line in ("check sentinel.conf", "export sentinel.conf", "completion bash", "simulate --seeds 1..1"):
         assert run(line)[0] == 0, line
+    Path("sentinel.toml").write_text('[notify]\nurls = ["json://127.0.0.1:9"]\n')
     for line, extra in {
         "demo": "demo",
         "init shop 10.0.0.1 10.0.0.2 10.0.0.3 --setup durable": "init",
         "simulate --full --seeds 1..1": "simulate",
         "sentinel.conf --extras web.toml": "web",
-        "notify-test sentinel.conf --extras notify.toml": "notify",
+        "notify-test sentinel.conf": "notify",
     }.items():
         status, output = run(line)
         assert status and f"[{extra}]" in output, f"{line}: {output}"
