@@ -18,6 +18,16 @@ STORED = sorted(Path(__file__).parent.glob("files-*"))
 FORMAT_3, FORMAT_4, FORMAT_5 = (Path(__file__).with_name(f"format-{number}") for number in (3, 4, 5))
 
 
+def restored(stored: Path, directory: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Path, str]:
+    """Copy a sentinel's files to `directory`. Returns its sentinel.conf, and that file's text."""
+    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
+    monkeypatch.chdir(directory)
+    shutil.copytree(stored, directory, dirs_exist_ok=True)
+    path = directory / "sentinel.conf"
+    path.write_text(text := path.read_text().replace('dir "/"', f'dir "{directory}"'))
+    return path, text
+
+
 @pytest.mark.parametrize("stored", STORED, ids=lambda path: path.name)
 async def test_the_state_of_a_program(stored: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal_file, "DAY_MS", 10**12)  # the journal is not too old in any year
@@ -64,12 +74,7 @@ async def test_replication_ids_and_a_pause_of_format_2(tmp_path: Path, monkeypat
 
 async def test_the_ledger_and_a_loss_report_of_format_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Written in durable mode, after a frozen master was replaced and had accepted two more writes."""
-    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
-    monkeypatch.chdir(tmp_path)
-    shutil.copytree(FORMAT_3, tmp_path, dirs_exist_ok=True)
-    path = tmp_path / "sentinel.conf"
-    old = path.read_text().replace('dir "/"', f'dir "{tmp_path}"')
-    path.write_text(old)
+    path, old = restored(FORMAT_3, tmp_path, monkeypatch)
     async with open_sentinel(path) as sentinel:
         assert sentinel.id == "443af3747dd4ba0b7b16ae7d88dfcf3f154ae872"
         history = await sentinel.history()
@@ -86,11 +91,7 @@ def test_a_salvage_of_format_3(capsys: pytest.CaptureFixture[str]) -> None:
 
 async def test_the_holders_of_format_4(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Written in durable mode, after a switchover and the stop of a replica."""
-    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
-    monkeypatch.chdir(tmp_path)
-    shutil.copytree(FORMAT_4, tmp_path, dirs_exist_ok=True)
-    path = tmp_path / "sentinel.conf"
-    path.write_text(old := path.read_text().replace('dir "/"', f'dir "{tmp_path}"'))
+    path, old = restored(FORMAT_4, tmp_path, monkeypatch)
     async with open_sentinel(path) as sentinel:
         assert sentinel.id.startswith("2cec1158")
         assert [one.master for one in (await sentinel.history()).failovers] == ["orders"]
@@ -114,11 +115,7 @@ async def test_the_marker_and_the_files_of_serve_of_format_4(tmp_path: Path) -> 
 async def test_the_journal_of_format_5(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Copied from a running sentinel, so all entries are still in SQLite's write-ahead log. ``history.json`` is what
     that version reported."""
-    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
-    monkeypatch.chdir(tmp_path)
-    shutil.copytree(FORMAT_5, tmp_path, dirs_exist_ok=True)
-    path = tmp_path / "sentinel.conf"
-    path.write_text(old := path.read_text().replace('dir "/"', f'dir "{tmp_path}"'))
+    path, old = restored(FORMAT_5, tmp_path, monkeypatch)
     async with open_sentinel(path) as sentinel:
         assert sentinel.id.startswith("fb5f777a")
         history = msgspec.to_builtins(await sentinel.history())
