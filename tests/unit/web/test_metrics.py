@@ -70,12 +70,10 @@ def test_a_failover_is_counted_once_with_its_phases() -> None:
     assert counters.failovers("m", "switched") == 0
 
 
+@pytest.mark.skipif(shutil.which("promtool") is None, reason="promtool is not installed")
 async def test_promtool_finds_nothing_wrong_but_a_name_of_redis_exporter(tmp_path: Path) -> None:
-    promtool = shutil.which("promtool")
-    if promtool is None:
-        pytest.skip("promtool is not installed")
     async with open_port(tmp_path) as port:
         text = (await port.ask("/metrics")).body
-    done = await trio.run_process([promtool, "check", "metrics"], stdin=text, capture_stderr=True, check=False)
+    done = await trio.run_process(["promtool", "check", "metrics"], stdin=text, capture_stderr=True, check=False)
     name = "redis_sentinel_master_setting_down_after_milliseconds"
     assert done.stderr.decode() == f'{name} use base unit "seconds" instead of "milliseconds"\n'
