@@ -212,7 +212,7 @@ class Sentinel:
     @checked
     async def wait_master(self, name: str, *, other_than: AddressLike | None = None) -> Address:
         """Wait until the master's address differs from `other_than`, and return it."""
-        old = [] if other_than is None else await self._aliases(to_address("other_than", other_than))
+        old = await self._aliases(to_address("other_than", other_than)) if other_than else []
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
 
 from trio_util import AsyncValue
 
-from trio_sentinel.arguments import AddressLike, Seconds, synchronous, to_address, to_seconds
+from trio_sentinel.arguments import AddressLike, Seconds, synchronous, to_address
 from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.events import Abort, Event
 from trio_sentinel.model.values import Address
@@ -42,7 +42,7 @@ def event_filter(kinds: tuple[object, ...]) -> Callable[[Event], bool]:
     """Whether an event is of one of these classes, or published on one of these channels. Raises TypeError or
     ValueError."""
     wanted = frozenset(_resolve(kinds))
-    if not wanted:
+    if not wanted and () not in kinds:  # an empty tuple matches nothing, as in isinstance()
         raise ValueError("the list of events is empty; call events() without arguments for all events")
     return lambda event: type(event) in wanted or any(one.channel in wanted for one in notifications_of(event))
 
@@ -100,6 +100,11 @@ def _always(*addresses: Address) -> bool:
     return True
 
 
+def _held(seconds: Seconds) -> float:
+    """What remains until a deadline may be negative."""
+    return max(0.0, float(convert("held_for", seconds, float)))
+
+
 class AddressValue(AsyncValue[Address]):  # type: ignore[misc]
     """An `AsyncValue` of an address. It raises the exception of a predicate where that predicate was passed."""
 
@@ -108,12 +113,12 @@ class AddressValue(AsyncValue[Address]):  # type: ignore[misc]
 
     async def wait_value(self, value_or_predicate: Condition, *, held_for: Seconds = 0) -> Address:
         guard = _Guard(value_or_predicate)
-        found: Address = guard.result(await super().wait_value(guard, held_for=to_seconds("held_for", held_for)))
+        found: Address = guard.result(await super().wait_value(guard, held_for=_held(held_for)))
         return found
 
     def eventual_values(self, value_or_predicate: Condition = _always, held_for: Seconds = 0) -> AsyncIterator[Address]:
         guard = _Guard(value_or_predicate)
-        return guard.results(super().eventual_values(guard, to_seconds("held_for", held_for)))
+        return guard.results(super().eventual_values(guard, _held(held_for)))
 
     async def wait_transition(self, value_or_predicate: Transition = _always) -> tuple[Address, Address]:
         guard = _Guard(value_or_predicate)

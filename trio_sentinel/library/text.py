@@ -162,7 +162,10 @@ def with_declared_types(config: SentinelConfig) -> SentinelConfig:
     config = copy.copy(config)  # a subclass may have another constructor
     for name, hint in get_type_hints(SentinelConfig).items():
         if name.replace("_", "-") not in directives.KINDS and name not in OF_SENTINEL:
-            object.__setattr__(config, name, _converted(f"SentinelConfig.{name}", getattr(config, name), hint))
+            value = getattr(config, name)
+            if value is None and isinstance(hint, type) and issubclass(hint, Struct) and name != "journal":
+                value = hint()  # the table's defaults; of the journal, None could also mean that there is none
+            object.__setattr__(config, name, _converted(f"SentinelConfig.{name}", value, hint))
     return config
 
 

@@ -6,9 +6,13 @@ Errors show the value's type and never the value, which may be a password.
 from __future__ import annotations
 
 import inspect
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import NoneType, UnionType
-from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, TypeAlias, Union, get_args, get_origin
+
+Seed: TypeAlias = Annotated[int, "or a name"]
+"""A search counts its seeds, but a name seeds a single run just as well."""
 
 _NAMES: Final[dict[object, str]] = {
     NoneType: "None",
@@ -30,6 +34,8 @@ def convert(name: str, value: Any, hint: Any) -> Any:
     for choice in choices:
         if (result := _as_type(name, value, choice)) is not _UNFIT:
             return result
+    if value is False and NoneType in choices:  # as from ``tls=use_tls and context``
+        return None
     kinds = [get_origin(one) or one for one in choices]
     wanted = " or ".join(_NAMES.get(one) or one.__name__ for one in kinds if one is not NoneType)
     raise TypeError(f"{name} must be {wanted}, not {'None' if value is None else type(value).__name__}")
@@ -37,6 +43,8 @@ def convert(name: str, value: Any, hint: Any) -> Any:
 
 def _as_type(name: str, value: Any, hint: Any) -> Any:
     kind, inner = get_origin(hint) or hint, get_args(hint)
+    if hint == Seed:
+        return convert(name, value, int | str)
     if kind in (Any, Annotated):
         return value
     if kind is Literal:
@@ -71,7 +79,7 @@ def _as_dict(name: str, value: Any, inner: tuple[Any, ...]) -> Any:
 def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
     """A single item stands for a list of one. A string in particular is never a list of its characters."""
     is_single = (isinstance(value, str | bytes | Mapping) and len(value) > 0) or not isinstance(value, Iterable)
-    if value is None or (is_single and inner[0] is int):  # a number could also mean how many
+    if value is None or (is_single and inner[0] in (int, Seed)):  # a number could also mean how many
         return _UNFIT
     if kind is Iterable and not is_single:  # it may be endless
         return (convert(f"each item of {name}", one, inner[0]) for one in value)
@@ -84,7 +92,7 @@ def _as_items(name: str, value: Any, kind: Any, inner: tuple[Any, ...]) -> Any:
 
 def _as_scalar(value: Any, kind: Any) -> Any:
     if isinstance(value, bool) and kind in (int, float):
-        return _UNFIT if value else 0  # False turns something off, but True does not say how much
+        return int(value)
     if kind is bool and (not value or str(value).lower() in _TRUE):
         return bool(value)
     if isinstance(value, kind) or (kind is float and isinstance(value, int)):
@@ -96,6 +104,8 @@ def _as_scalar(value: Any, kind: Any) -> Any:
     if hasattr(value, "__float__"):
         if kind is float or (kind is int and float(value).is_integer()) or (kind is bool and value == 1):
             return kind(value)
+        if kind is int and not math.isnan(value):  # a limit may be a day and a half, or infinite
+            return float(value)
     return value if _acts_as(value, kind) else _UNFIT
 
 

@@ -218,13 +218,13 @@ class Relay(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         convert_fields(self)
         for address, port in self.addresses.items():
-            if Address.read(address) is None or not 1 <= port <= HIGHEST_PORT:
+            if Address.read(address) is None or port not in range(1, HIGHEST_PORT + 1):
                 raise ValueError(f"'addresses' must map HOST:PORT to a port, unlike {address!r} = {port}")
         force_setattr(self, "addresses", {_host_key(one, "addresses"): port for one, port in self.addresses.items()})
-        if self.sentinel_port is not None and not 1 <= self.sentinel_port <= HIGHEST_PORT:
+        if self.sentinel_port is not None and self.sentinel_port not in range(1, HIGHEST_PORT + 1):
             raise ValueError(f"'sentinel_port' must be 1 to {HIGHEST_PORT}, not {self.sentinel_port}")
         for name, port in self.ports.items():
-            if not 0 <= port <= HIGHEST_PORT:
+            if port not in range(HIGHEST_PORT + 1):
                 raise ValueError(f"'ports.{name}' must be 1 to {HIGHEST_PORT}, or 0 for no relay, not {port}")
 
     def port_of(self, master: str, server: Address | None = None) -> int | None:
@@ -264,7 +264,7 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         for name, replicas in self.durable.items():
-            if not 0 <= replicas <= MOST_CONFIRMATIONS:
+            if replicas not in range(MOST_CONFIRMATIONS + 1):
                 raise ValueError(f"'durable.{name}' must be 0 to {MOST_CONFIRMATIONS} replicas, not {replicas}")
 
     def confirmations(self, master: str) -> int:

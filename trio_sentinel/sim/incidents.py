@@ -13,6 +13,7 @@ from attrs import Factory, define, frozen
 from trio_sentinel.arguments import checked
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.conversion import Seed
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Writer
@@ -317,7 +318,7 @@ def sample(task: Task) -> Sample:
 
 
 @checked
-def simulate_incident(plan: Plan, incident: str, *, seed: int = 0) -> Sample:
+def simulate_incident(plan: Plan, incident: str, *, seed: Seed = 0) -> Sample:
     """Simulate one of the INCIDENTS once. Raises KeyError for an unknown one."""
     return sample(Task(plan, incident, seed))
 

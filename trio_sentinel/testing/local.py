@@ -299,10 +299,13 @@ class LocalDeployment:
     def wait_master(self, *, other_than: AddressLike, timeout: Seconds = 30.0) -> Address:
         """Wait until a majority of the sentinels, and all sentinels they can reach, report a new master. Raises
         MasterTimeout with their reasons. In async code, call it in a thread."""
-        return self._loop.call(self._wait_master, to_address("other_than", other_than), to_seconds("timeout", timeout))
+        old = to_address("other_than", other_than) if other_than else None
+        return self._loop.call(self._wait_master, old, to_seconds("timeout", timeout))
 
-    async def _wait_master(self, old: Place, limit_s: float) -> Address:
-        old = self._address(old)
+    async def _wait_master(self, old: Address | None, limit_s: float) -> Address:
+        ports = {port.address.port for one in self._entrances() for port in (one, one.second or one)}
+        if old is not None and old.port in ports:  # any other address is a placeholder for no master
+            old = self._address(old)
         with trio.move_on_after(limit_s):
             await self._wait(lambda: self._is_replaced(old))
             return self._named_master()
@@ -310,7 +313,7 @@ class LocalDeployment:
         why = dict.fromkeys(reason.text for report in reports for reason in report.failover.reasons)
         raise MasterTimeout("; ".join([f"after {limit_s:g} s the sentinels still report {old}", *why]))
 
-    def _is_replaced(self, old: Place) -> bool:
+    def _is_replaced(self, old: Address | None) -> bool:
         master, named = self._named_master(), {True: set[str](), False: set[str]()}
         for task in self._sentinels.values():
             if task.sentinel is not None:

@@ -57,8 +57,27 @@ async def test_wait_master_resolves_a_name_that_only_the_application_uses(sentin
     nursery.cancel_scope.cancel()
 
 
-async def test_wait_master_takes_a_placeholder_for_no_master(sentinel):
-    assert await sentinel.wait_master("orders", other_than=Address("", 0)) == MASTER
+@pytest.mark.parametrize("nobody", [Address("", 0), "", ()])
+async def test_wait_master_takes_a_placeholder_for_no_master(sentinel, nobody):
+    assert await sentinel.wait_master("orders", other_than=nobody) == MASTER
+
+
+async def test_a_limit_may_be_a_fraction_or_infinite(tmp_path):
+    journal = api.Journal(max_days=1.5, max_mb=2.5)
+    assert journal.max_days == 1.5
+    async with open_sentinel(config(tmp_path, journal=journal)) as sentinel:
+        await move_master(sentinel)
+        assert (await sentinel.history(limit=float("inf"))).entries
+
+
+async def test_a_computed_argument_may_turn_out_empty(tmp_path):
+    assert follow_master("m", [MASTER], tls=False)._settings.server_login.tls is None
+    async with open_sentinel(config(tmp_path, balancers=None, durable={"*": True})) as sentinel:
+        assert sentinel.status().masters[0].durable == 1
+        assert await sentinel.address("orders").wait_value(MASTER, held_for=-1) == MASTER
+        nothing = sentinel.events(())
+        await move_master(sentinel)
+    assert [event async for event in nothing] == []
 
 
 async def test_operator_commands_take_an_address_in_any_form(sentinel):
@@ -111,6 +130,7 @@ REFUSED = {
     "predicate must be an ordinary function": lambda s: s.address("orders").wait_value(move_master),
     "Http.listen must be str": lambda _: api.Http(listen=MASTER),
     "Relay.ports must be a dict": lambda _: api.Relay(ports=9379),
+    "'sentinel_port' must be 1 to": lambda _: api.Relay(sentinel_port=1.5),
     "Notify.events must be 'failover' or": lambda _: api.Notify(events="+switch-master"),
     "secret must be str or bytes": lambda _: api.peer_proofs(Path("secret")),
     "tls must be SSLContext": lambda _: follow_master("m", [MASTER], tls=True),
@@ -207,6 +227,7 @@ def test_the_current_master_can_be_doubted_while_there_is_none():
 
 def test_a_simulation_can_be_seeded_with_a_name():
     assert sim.Deployment(sentinels=1, replicas=0, seed="orders").master
+    assert sim.draw("orders") == sim.draw("orders") != sim.draw("sessions")
 
 
 async def test_a_faulty_log_filter_does_not_stop_the_sentinel(tmp_path, capsys):

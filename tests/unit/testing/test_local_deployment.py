@@ -170,6 +170,13 @@ def test_a_wait_in_vain_says_why(local_deployment: LocalDeployment) -> None:
         local_deployment.wait_master(other_than=old, timeout=0.5)
 
 
+def test_wait_master_takes_a_placeholder_but_not_another_name_of_a_member(deployment):
+    for nobody in (None, ("127.0.0.1", 1)):
+        assert deployment.wait_master(other_than=nobody) == deployment.master
+    with pytest.raises(ValueError, match="is not in this deployment"):
+        deployment.wait_master(other_than=("localhost", deployment.master.port))
+
+
 def test_what_is_no_place_and_no_group_is_refused(deployment: LocalDeployment) -> None:
     master = deployment.master
     with pytest.raises(ValueError, match="is not in this deployment; its members are"):

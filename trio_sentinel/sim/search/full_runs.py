@@ -16,6 +16,7 @@ import trio
 import trio.testing
 
 from trio_sentinel.arguments import checked
+from trio_sentinel.model.conversion import Seed
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.sim.full.cluster import DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
@@ -82,7 +83,7 @@ def draw_full(seed: int, profile: Profile | None = None) -> Options:
 
 
 @checked
-def run_full(seed: int) -> Report:
+def run_full(seed: Seed) -> Report:
     """Run a seed in the full simulation."""
     return run_full_options(draw_full(seed))
 

@@ -13,6 +13,7 @@ from typing import Any, Literal, TypeAlias, get_args
 from attrs import evolve, field, fields, frozen, validators
 
 from trio_sentinel.arguments import checked
+from trio_sentinel.model.conversion import Seed
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
@@ -286,7 +287,7 @@ def _frozen(value: Any) -> Any:
 
 
 @checked
-def draw(seed: int, profile: Profile | None = None) -> Options:
+def draw(seed: Seed, profile: Profile | None = None) -> Options:
     """The options for a seed. `profile` overrides the seed's own choice."""
     if profile == "init" or (profile is None and random.Random(f"profile init {seed}").random() < INIT_SHARE):
         return _as_init_sets_up(seed)

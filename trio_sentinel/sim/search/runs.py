@@ -9,6 +9,7 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from trio_sentinel.arguments import checked
+from trio_sentinel.model.conversion import Seed
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings, Salvage
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
@@ -121,7 +122,7 @@ def sentinel_host(options: Options, number: int) -> str:
 
 
 @checked
-def run(seed: int) -> Report:
+def run(seed: Seed) -> Report:
     """Run a seed in the fast simulation."""
     return run_options(draw(seed))
 

@@ -17,6 +17,7 @@ from attrs import Factory, define, evolve, frozen
 from trio_sentinel.arguments import checked
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.errors import StartupError
+from trio_sentinel.model.conversion import Seed
 from trio_sentinel.sim.search.loss_totals import LossTotals
 from trio_sentinel.sim.search.options import Options, Profile, draw, with_appendfsync
 from trio_sentinel.sim.search.pool import in_parallel
@@ -238,7 +239,7 @@ OnReport: TypeAlias = Callable[[Totals, Report], None]
 
 @checked
 def soak(
-    seeds: Iterable[int],
+    seeds: Iterable[Seed],
     *,
     simulation: Simulation = FAST_SIMULATION,
     jobs: int = 1,
