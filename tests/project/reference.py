@@ -35,6 +35,7 @@ after [the directives](configuration.md). [Other forms of an argument](library.m
 | `AddressLike` | An `Address`, `"host:port"` or `(host, port)`. |
 | `Place` | The address of a server or sentinel, a simulated sentinel's name, or `CLIENT`. |
 | `Seconds` | An `int`, a `float` or a `datetime.timedelta`. |
+| `Seed` | An `int`, or any name. |
 | `StrPath` | A `str` or a `pathlib.Path`. |
 | `EventKind` | An [event class](#events), its name, or a Pub/Sub channel. |
 | `Millis`, `Epoch` | An `int`: a time in milliseconds, and an election's epoch. |
