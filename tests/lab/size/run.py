@@ -3,13 +3,14 @@ time without writes and the lost writes, and then the time, memory and disk that
 
 The run fails if the available set-up is more than 3 s slower than Redis Sentinel or loses a write in a planned
 operation, or if the durable set-up loses any. It needs 8 GB of memory, 15 GB of disk in build/size, and
-40 minutes for each run with 1 GB.
+an hour for each run with 1 GB.
 """
 
 from __future__ import annotations
 
 import argparse
 import itertools
+import json
 import shutil
 import sys
 import time
@@ -56,15 +57,29 @@ class Column:
     sizes: dict[str, int] = Factory(dict)
     """In bytes."""
 
+    def name(self, number: int) -> str:
+        return f"{self.setup.split()[0].lower()}-{self.megabytes}-{number}"
+
+    def save(self, file: Path) -> None:
+        outcomes = {fault.__name__: astuple(one) for fault, one in self.outcomes.items()}
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps({"outcomes": outcomes, "sizes": self.sizes}))
+
+    def restore(self, file: Path) -> None:
+        saved = json.loads(file.read_text())
+        self.outcomes = {getattr(faults, name): Outcome(*one) for name, one in saved["outcomes"].items()}
+        self.sizes = saved["sizes"]
+
 
 def median_of(runs: Sequence[Column]) -> Column:
-    """Each figure is the median of its own values, so one cell can combine two runs."""
+    """Each figure is the median of its own values, so one cell can combine two runs. Sizes are the largest, since a
+    host must be sized for the peak."""
     first = runs[0]
     outcomes = {
         fault: Outcome(*map(median_high, zip(*(astuple(one.outcomes[fault]) for one in runs), strict=True)))
         for fault in first.outcomes
     }
-    sizes = {name: median_high(one.sizes[name] for one in runs) for name in first.sizes}
+    sizes = {name: max(one.sizes.get(name, 0) for one in runs) for name in runs[-1].sizes}
     return Column(first.setup, first.megabytes, outcomes, sizes)
 
 
@@ -73,6 +88,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--megabytes", type=int, nargs="+", default=[1000], help="one or more sizes (default: 1000)")
     parser.add_argument("--rate", type=int, default=3000, help="writes a second (default: 3000)")
     parser.add_argument("--runs", type=int, default=1, help="report the medians of this many runs (default: 1)")
+    parser.add_argument("--results", type=Path, help="save each result in this folder, and resume from those in it")
     parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
     parser.add_argument("--faults", nargs="+", choices=names, default=names)
     parser.add_argument("--servers", type=Flavour, default=Flavour.REDIS70, help="redis-7.0, or chosen for TEST_SERVER")
@@ -85,7 +101,7 @@ def run(options: argparse.Namespace) -> int:
     for megabytes in options.megabytes:
         load.write_dump(dump := FOLDER / "dump.rdb", megabytes * load.KEYS_PER_MB)
         runs = [  # the set-ups alternate, so that a slow period of the machine affects them all
-            [_measure(Column(setup, megabytes), number, dump, options) for setup in options.setups]
+            [_result(Column(setup, megabytes), number, dump, options) for setup in options.setups]
             for number in range(1, options.runs + 1)
         ]
         columns += map(median_of, zip(*runs, strict=True))
@@ -101,8 +117,18 @@ def run(options: argparse.Namespace) -> int:
     return int(bool(wrong))
 
 
-def _measure(column: Column, number: int, dump: Path, options: argparse.Namespace) -> Column:
-    directory = FOLDER / f"{column.setup.split()[0].lower()}-{column.megabytes}-{number}"
+def _result(column: Column, number: int, dump: Path, options: argparse.Namespace) -> Column:
+    file = (options.results or FOLDER) / f"{column.name(number)}.json"
+    if file.exists():
+        print(f"  {file.stem}: taken from {file}", file=sys.stderr, flush=True)
+        column.restore(file)
+    else:
+        _measure(column, FOLDER / file.stem, dump, options)
+        column.save(file)
+    return column
+
+
+def _measure(column: Column, directory: Path, dump: Path, options: argparse.Namespace) -> None:
     with open_site(directory, options.servers, column.setup, dump) as site:
         client = load.Application(
             [(host.address, SENTINEL_PORT) for host in site.hosts],
@@ -130,7 +156,6 @@ def _measure(column: Column, number: int, dump: Path, options: argparse.Namespac
         print(f"  {directory.name}: {kept / writing_s:,.0f} writes a second", file=sys.stderr, flush=True)
     for host in site.hosts:
         shutil.rmtree(host.data)
-    return column
 
 
 def _take(fault: Fault, site: Site, writer: Writer, client: load.Application) -> Outcome:

@@ -1,6 +1,6 @@
 """``make figures``: measure everything in docs/performance.md, and write its tables and those in the README.
 
-Run it as root on idle cores, which takes about three hours on two. It needs the same programs as the labs ``haproxy``,
+Run it as root on idle cores, which takes about five hours on two. It needs the same programs as the labs ``haproxy``,
 ``libraries`` and ``cluster``.
 """
 

@@ -163,8 +163,11 @@ def history(seed: int) -> str:
 
 
 def size() -> str:
-    """Two tables: the faults with 1 GB of data, and what the hosts need."""
-    return "\n\n".join("\n".join(_table_in(part)) for part in _output("tests.lab size --runs 3").split("\n\n"))
+    """Two tables: the faults with 1 GB of data, and what the hosts need. They take three hours, so the runs of
+    the same committed source are kept."""
+    source = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD:trio_sentinel"], cwd=REPOSITORY, text=True)
+    output = _output(f"tests.lab size --runs 3 --results build/size-results/{source.strip()}")
+    return "\n\n".join("\n".join(_table_in(part)) for part in output.split("\n\n"))
 
 
 def relay() -> str:
