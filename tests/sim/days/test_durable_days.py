@@ -7,7 +7,7 @@ from attrs import evolve
 
 from tests.sim.days.scripted import CRASH, a_day, sides
 from trio_sentinel.model.diagnosis.explain import outlook
-from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached
+from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached, ServerDetached
 from trio_sentinel.sim.days.common import APPENDFSYNC, day_of
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
 from trio_sentinel.sim.days.side import Side
@@ -130,3 +130,10 @@ def test_on_slow_disks_the_first_leader_reinstates_the_master(shares_disk: bool)
 @pytest.mark.long
 def test_a_slow_replica_is_attached_only_once() -> None:
     assert sum(type(one) is ServerAttached for one in events_until_writable(slow_restart(hosts=5))) == 4
+
+
+@pytest.mark.parametrize("late_s", [6, 12])
+def test_a_server_that_loads_late_does_not_restart_the_resynchronisation(late_s: int) -> None:
+    late = evolve(BLACKOUT, role=Role.MASTER, loading_ms=(15 + late_s) * 1000)
+    day = a_day(late, evolve(BLACKOUT, role=Role.REPLICAS, after_ms=0, loading_ms=15_000), data_bytes=10**9)
+    assert len({one.epoch for one in events_until_writable(day) if isinstance(one, ServerDetached)}) == 1

@@ -200,3 +200,19 @@ def test_a_master_with_too_few_replicas_gets_stray_ones_back_by_an_election(w) -
     assert election_at_ms(fenced, stray, w=w, role_since_ms=NOW, config_epoch=0) == NOW + 3000
     assert election_at_ms(fenced, stray | {"ping_since_ms": LONG_AGO}, w=w) == NEVER_MS
     assert election_at_ms(leading(good_replicas=w), stray, w=w) == NEVER_MS
+
+
+def test_an_election_does_not_abort_a_resynchronisation_that_will_make_the_master_writable() -> None:
+    def at_ms(stray=None, listed=(A,), good_replicas=0, w=1, **fields):
+        arriving = following(**{"master_link_up": False, "syncing_at_ms": NOW} | fields)
+        master = leading(good_replicas=good_replicas, listed=listed)
+        return election_at_ms(master, arriving, stray or wiped(master_host=UNLISTED.host, master_port=1), w=w)
+
+    soon, later = LONG_AGO + unsettled.STRAY_MS, NOW + unsettled.RESYNC_PAUSE_MS
+    assert at_ms() == at_ms(master_link_up=True) == at_ms(w=2, good_replicas=1) == later
+    assert at_ms(syncing_at_ms=0, conf_changed_at_ms=NOW) == later, "its snapshot has not begun"
+    assert at_ms(sync_failed_at_ms=NOW - 2, linked_at_ms=NOW - 1) == later, "that was another resynchronisation"
+    assert at_ms(syncing_at_ms=0, conf_changed_at_ms=NOW, master_link_up=True) == soon, "it has needed no snapshot"
+    assert at_ms(sync_failed_at_ms=NOW - 1) == at_ms(listed=()) == at_ms(w=2) == at_ms(w=3) == soon
+    assert at_ms(stray=following(of=UNLISTED)) == soon, "the stray can confirm writes immediately"
+    assert at_ms(stray=following(3000, of=UNLISTED)) == soon, "the stray has writes that the master lacks"

@@ -311,6 +311,8 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
     server = s.server_of(observed.link)
     if reading.role is Role.REPLICA and server is not None and (server[1] or server[0]).role is Role.MASTER:
         observed.conf_changed_at_ms = s.now_ms  # it follows this master only since now, even if it did so before
+    if observed.syncing and not (reading.syncing or reading.master_link_up):
+        observed.sync_failed_at_ms = s.now_ms
     observed.master_link_down_ms, observed.syncing = reading.master_link_down_ms, reading.syncing
     if reading.syncing:
         observed.syncing_at_ms = s.now_ms

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.servers.durable.choice import expected, reachable
@@ -18,6 +19,9 @@ UNFINISHED_MS: Final = 1000
 STRAY_MS: Final = 3000
 """The master is asked for INFO several times within this time, so a server that can be attached to it has been. That
 is possible only once it has reported the role of a master, which takes seconds after an election on a slow disk."""
+RESYNC_PAUSE_MS: Final = 15_000
+"""A replica may not report its resynchronisation for this long: until the snapshot begins, while it frees its old data,
+and until the master counts it."""
 
 
 def unsettled_at_ms(s: Situation, master: Master) -> Millis:
@@ -40,5 +44,40 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         if (detach_address.detached_in(stray, master.config_epoch) or 0) > master.config_epoch:
             at_ms = min(at_ms, since_ms + UNFINISHED_MS)
         elif not writable and stray.address in reachable(s, master):  # a silent one may be busy with being attached
-            at_ms = min(at_ms, max(since_ms, master.role_since_ms) + STRAY_MS)
+            is_useful = _could_continue(s, master, stray) or _is_better(s, master, stray)
+            busy_ms = 0 if is_useful else _resynchronises_until_ms(s, master)
+            at_ms = min(at_ms, max(since_ms + STRAY_MS, master.role_since_ms + STRAY_MS, busy_ms))
     return NEVER_MS if at_ms < NEVER_MS and writable and expected(s, master).address is None else at_ms
+
+
+def _could_continue(s: Situation, master: Master, stray: ServerObservation) -> bool:
+    """Whether a server may need no snapshot, because the master's stream passes through its position."""
+    point, its = stray.point, s.server(master).point
+    if point is None or its is None:
+        return False
+    return ancestry(s.lineage(master).forks, its).get(point.replid, -1) >= point.offset
+
+
+def _is_better(s: Situation, master: Master, stray: ServerObservation) -> bool:
+    """Whether an election would prefer a server's data to the master's. Once the master is writable, it is too late."""
+    found = expected(s, master)
+    return master.address in reachable(s, master) and stray.address in (found.address, found.source)
+
+
+def _resynchronises_until_ms(s: Situation, master: Master) -> Millis:
+    """Until when the master can expect its missing replicas without an election, which would abort their snapshots."""
+    missing = s.confirmations(master) - s.server(master).durability.good_replicas
+    assert missing > 0
+    times_ms = sorted(_arrives_until_ms(s, master, s.server(master, one)) for one in master.replicas)
+    return times_ms[-missing] if len(times_ms) >= missing else 0
+
+
+def _arrives_until_ms(s: Situation, master: Master, replica: ServerObservation) -> Millis:
+    """Only the first attempt counts. A replica with a full disk would keep trying forever."""
+    has_failed = replica.sync_failed_at_ms > max(replica.conf_changed_at_ms, replica.linked_at_ms)
+    is_listed = any(s.state.same_address(one, replica.address) for one in s.server(master).listed)
+    if has_failed or not is_listed or not s.follows(replica, master.address):
+        return 0
+    if replica.syncing_at_ms >= replica.conf_changed_at_ms:
+        return replica.syncing_at_ms + RESYNC_PAUSE_MS
+    return 0 if replica.master_link_up else replica.conf_changed_at_ms + RESYNC_PAUSE_MS
