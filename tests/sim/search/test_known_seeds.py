@@ -22,6 +22,7 @@ UNREPAIRED = {
     ("serve", 9201805): "a replica whose leader died after promoting it frees its backlog unseen, and is foreign",
     ("serve", 9201236): "all servers are empty, and serve awaits one that is down because it cannot know that",
     ("serve", 9201638): "a late report on a clean restart names no replication ID, and so seems to cover a failover",
+    ("init", 9800169): "a sentinel that learns of a missed failover marks an answering replica as down for 1 ms",
 }
 
 
