@@ -398,11 +398,12 @@ class Sentinel:
                 await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
         return next((one for one in self.standing_orders if one.order == text), None)
 
-    @checked
     async def monitor(self, name: str, host: str, port: int, quorum: int) -> None:
         """Start monitoring a master (``SENTINEL MONITOR``)."""
         requests.check_text("name", name)
-        requests.check_text("host", to_host("host", host))
+        requests.check_text("host", host := to_host("host", host))
+        requests.check_number("port", port)
+        requests.check_number("quorum", quorum)
         requests.refuse_control((name, host), 2, "MONITOR")
         requests.checked_quorum(quorum)
         requests.checked_host(
