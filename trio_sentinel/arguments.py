@@ -30,6 +30,7 @@ def checked(function: F) -> F:
     code = function.__code__
     positional = code.co_varnames[: code.co_argcount]
     named = function.__annotations__.keys() & code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+    required = positional[: len(positional) - len(function.__defaults__ or ())]
 
     @cache
     def hints() -> dict[str, Any]:
@@ -38,7 +39,10 @@ def checked(function: F) -> F:
         return get_type_hints(declared, function.__globals__, include_extras=True)
 
     def converted(name: str, value: object) -> object:
-        return convert(name, value, hints()[name]) if name in named else value
+        result = convert(name, value, hints()[name]) if name in named else value
+        if value is False and result is None and name in required:  # there None is a choice, such as all masters
+            raise TypeError(f"{name} must not be False")
+        return result
 
     def call(*values: Any, **keywords: Any) -> Any:
         keywords = {name: converted(name, value) for name, value in keywords.items()}

@@ -80,6 +80,14 @@ async def test_a_computed_argument_may_turn_out_empty(tmp_path):
     assert [event async for event in nothing] == []
 
 
+async def test_false_does_not_stand_for_all_masters(tmp_path):
+    async with open_sentinel(config(tmp_path)) as sentinel:
+        with pytest.raises(TypeError, match="name must not be False"):
+            await sentinel.pause(False, 60)
+        with pytest.raises(TypeError, match="name must not be False"):
+            await sentinel.resume(name=False)
+
+
 async def test_operator_commands_take_an_address_in_any_form(sentinel):
     for form in FORMS:
         assert sentinel.plan_switchover("orders", to=form).master == "orders"
