@@ -204,7 +204,7 @@ def test_a_master_with_too_few_replicas_gets_stray_ones_back_by_an_election(w) -
 
 def test_an_election_does_not_abort_a_resynchronisation_that_will_make_the_master_writable() -> None:
     def at_ms(stray=None, listed=(A,), good_replicas=0, w=1, **fields):
-        arriving = following(**{"master_link_up": False, "syncing_at_ms": NOW} | fields)
+        arriving = following(**{"master_link_up": False, "syncing_at_ms": NOW, "linked_at_ms": NOW - 60_000} | fields)
         master = leading(good_replicas=good_replicas, listed=listed)
         return election_at_ms(master, arriving, stray or wiped(master_host=UNLISTED.host, master_port=1), w=w)
 
@@ -214,5 +214,18 @@ def test_an_election_does_not_abort_a_resynchronisation_that_will_make_the_maste
     assert at_ms(sync_failed_at_ms=NOW - 2, linked_at_ms=NOW - 1) == later, "that was another resynchronisation"
     assert at_ms(syncing_at_ms=0, conf_changed_at_ms=NOW, master_link_up=True) == soon, "it has needed no snapshot"
     assert at_ms(sync_failed_at_ms=NOW - 1) == at_ms(listed=()) == at_ms(w=2) == at_ms(w=3) == soon
+    assert at_ms(linked_at_ms=LONG_AGO) == LONG_AGO + unsettled.RESYNC_LIMIT_MS, "its snapshot hangs"
     assert at_ms(stray=following(of=UNLISTED)) == soon, "the stray can confirm writes immediately"
     assert at_ms(stray=following(3000, of=UNLISTED)) == soon, "the stray has writes that the master lacks"
+
+
+@pytest.mark.parametrize(
+    ("syncing", "is_linked", "has_failed"), [(True, False, False), (False, True, False), (False, False, True)]
+)
+def test_a_resynchronisation_has_failed_if_it_ends_without_a_link(syncing, is_linked, has_failed) -> None:
+    kit = given()
+    kit.info(A, replica_info(master_link_up=False))
+    kit.info(A, replica_info(master_link_up=False, syncing=True))
+    kit.info(A, replica_info(master_link_up=is_linked, syncing=syncing))
+    s = situation_at(kit.engine.state, kit.engine.observations, kit.now_ms)
+    assert (s.server(kit.master, A).sync_failed_at_ms == kit.now_ms) is has_failed

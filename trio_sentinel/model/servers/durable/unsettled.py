@@ -22,6 +22,8 @@ is possible only once it has reported the role of a master, which takes seconds 
 RESYNC_PAUSE_MS: Final = 15_000
 """A replica may not report its resynchronisation for this long: until the snapshot begins, while it frees its old data,
 and until the master counts it."""
+RESYNC_LIMIT_MS: Final = 600_000
+"""No election waits longer for a resynchronisation. INFO does not show that one hangs, or restarts between polls."""
 
 
 def unsettled_at_ms(s: Situation, master: Master) -> Millis:
@@ -74,10 +76,11 @@ def _resynchronises_until_ms(s: Situation, master: Master) -> Millis:
 
 def _arrives_until_ms(s: Situation, master: Master, replica: ServerObservation) -> Millis:
     """Only the first attempt counts. A replica with a full disk would keep trying forever."""
-    has_failed = replica.sync_failed_at_ms > max(replica.conf_changed_at_ms, replica.linked_at_ms)
+    since_ms = max(replica.conf_changed_at_ms, replica.linked_at_ms)
+    has_failed = replica.sync_failed_at_ms > since_ms
     is_listed = any(s.state.same_address(one, replica.address) for one in s.server(master).listed)
     if has_failed or not is_listed or not s.follows(replica, master.address):
         return 0
     if replica.syncing_at_ms >= replica.conf_changed_at_ms:
-        return replica.syncing_at_ms + RESYNC_PAUSE_MS
+        return min(replica.syncing_at_ms + RESYNC_PAUSE_MS, since_ms + RESYNC_LIMIT_MS)
     return 0 if replica.master_link_up else replica.conf_changed_at_ms + RESYNC_PAUSE_MS
