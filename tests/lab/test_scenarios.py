@@ -37,9 +37,10 @@ def test_each_scenario_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
 @pytest.mark.long
 def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(tmp_path: Path) -> None:
     """The first host is lost for a moment, two operators request a failover, and the master restarts with an old file.
-    The copy delay gives a busy machine more time to promote a replica before that copies the old data."""
+    The copy delay gives a busy machine more time to promote a replica before that copies the old data.
+    A periodic save could come just before the restart, and a master that lacks so little stays (docs/data.md)."""
     story = tmp_path / "timeline.txt"
-    words = "hosts --seed 204526 --seconds 14 --patient --copy-delay 15 --settle 200"
+    words = "hosts --seed 204526 --seconds 14 --patient --copy-delay 15 --old-files --settle 200"
     run(words, "--timeline", str(story), limit_s=280, story=story)
 
 

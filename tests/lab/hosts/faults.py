@@ -201,10 +201,19 @@ async def slow_copies(job: Job) -> None:
     await configure(job.site, "rdb-key-save-delay", 0)
 
 
-async def configure(site: Site, name: str, value: int) -> None:
+async def configure(site: Site, name: str, value: int | str) -> None:
     """Set this option of all servers that run."""
     for machine in site.machines.values():
         await send(machine.server, "CONFIG", "SET", name, value)
+
+
+async def save_once(site: Site) -> None:
+    """Leave every server with a dump of the first writes, which it does not renew until it restarts."""
+    await configure(site, "save", "3600 1")
+    for machine in site.machines.values():
+        with trio.fail_after(60):
+            while not await ask(machine.server, "DBSIZE") or await send(machine.server, "SAVE") != "OK":
+                await trio.sleep(0.1)
 
 
 async def send(node: Node, *words: object) -> str:

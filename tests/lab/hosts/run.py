@@ -15,7 +15,7 @@ from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.sentinels import Kind
 from tests.lab.harness.writer import Client, Writer
 from tests.lab.hosts import claims
-from tests.lab.hosts.faults import KINDS, configure, hurt, plan
+from tests.lab.hosts.faults import KINDS, configure, hurt, plan, save_once
 from tests.lab.hosts.records import Records
 from tests.lab.hosts.site import Site, start_site
 from tests.lab.hosts.timeline import describe, timeline
@@ -60,6 +60,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--down-after", type=int, default=3000, help="milliseconds (default %(default)s)")
     parser.add_argument("--failover-timeout", type=int, default=180_000, help="milliseconds (default %(default)s)")
     parser.add_argument("--copy-delay", type=int, default=5, help="repl-diskless-sync-delay (default %(default)s)")
+    parser.add_argument("--old-files", action="store_true", help="save only before the faults, not every 10 seconds")
     parser.add_argument("--settle", type=float, default=400.0, help="seconds for all to agree at the end")
     parser.add_argument("--bound", type=float, default=30.0, help="seconds without a master beyond --down-after")
     parser.add_argument("--patient", action="store_true", help="for busy machines: times are told, but do not count")
@@ -74,6 +75,8 @@ async def _run(site: Site, records: Records, seed: int, options: argparse.Namesp
             raise SystemExit("The sentinels and servers do not find each other: is this machine too busy?")
         await configure(site, "repl-diskless-sync-delay", options.copy_delay)
         with Writer(clients=[_client(site, machine) for machine in site.machines.values()], clock=time.time) as writer:
+            if options.old_files:
+                await save_once(site)
             await hurt(site, records, planned)
             healed_at = time.time()
             master = await _settle(site, records, options.settle)
