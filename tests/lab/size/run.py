@@ -79,7 +79,7 @@ def median_of(runs: Sequence[Column]) -> Column:
         fault: Outcome(*map(median_high, zip(*(astuple(one.outcomes[fault]) for one in runs), strict=True)))
         for fault in first.outcomes
     }
-    sizes = {name: max(one.sizes.get(name, 0) for one in runs) for name in runs[-1].sizes}
+    sizes = {name: max(one.sizes[name] for one in runs) for name in first.sizes}
     return Column(first.setup, first.megabytes, outcomes, sizes)
 
 

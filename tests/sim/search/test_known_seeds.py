@@ -2,6 +2,7 @@
 
 import pytest
 
+from trio_sentinel.sim.search.against_stock import pair
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
 
@@ -52,6 +53,13 @@ UNREPAIRED_WITH_REAL_SAVE_DELAY = {
 @pytest.mark.parametrize(("profile", "seed"), failing(UNREPAIRED_WITH_REAL_SAVE_DELAY))
 def test_a_run_with_the_real_save_delay_breaks_no_property(profile: str, seed: int) -> None:
     assert run_options(draw(seed, profile)).broken is None
+
+
+@pytest.mark.long
+@pytest.mark.xfail(reason="it is foreign, and stays a master until an operator attaches it", raises=AssertionError)
+def test_a_replica_that_restarted_as_a_master_is_attached_after_a_power_failure_of_all_hosts() -> None:
+    ours, _ = pair(draw(9900933, "servers"))
+    assert run_options(ours).broken is None
 
 
 def test_the_flushed_file_of_a_replaced_master_is_no_proof_that_nothing_was_lost() -> None:
