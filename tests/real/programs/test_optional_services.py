@@ -105,6 +105,7 @@ async def test_a_failover_goes_on_and_each_service_is_restarted(
         async with open_sentinel(config) as sentinel:
             await sentinel.wait_ready()
             assert await trio.to_thread.run_sync(http_status, sentinel.http_port, "/liveness") == 200
+            await until(lambda: ("endpointslices", "redis-master") in api.objects)
             broken = True
             master.kill()
             request = await trio.open_tcp_stream(LOOPBACK, sentinel.http_port)
