@@ -17,6 +17,7 @@ from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
 from tests.unit.kubernetes.mock_api import mock_api
 from tests.unit.notify.test_delivery import receiver
 from trio_sentinel import ANY_PORT, Address, Monitor, Sentinel, SentinelConfig, open_sentinel
+from trio_sentinel.adapters.journal_file import JournalFile
 from trio_sentinel.runtime import journal, optional_services
 from trio_sentinel.wire.conf.extras import Http, Notify
 
@@ -56,6 +57,18 @@ def http_status(port: int | None, path: str) -> int:
         connection.close()
 
 
+def record_journal_writes(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The texts that reach the file. `history` also shows those that are only in memory."""
+    texts, original = [], JournalFile.write
+
+    def write(file, entries, records) -> None:
+        original(file, entries, records)
+        texts.extend(entry.text for entry in entries)
+
+    monkeypatch.setattr(JournalFile, "write", write)
+    return texts
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     "faults", [IN_THEIR_TASKS, ON_THE_DECISION_PATH, AT_THE_EDGES], ids=["tasks", "decision path", "edges"]
@@ -65,6 +78,7 @@ async def test_a_failover_goes_on_and_each_service_is_restarted(
 ) -> None:
     broken = False
     caplog.set_level(logging.INFO)
+    written = record_journal_writes(monkeypatch)
 
     def inject(path: str) -> None:
         original = pkgutil.resolve_name(path)
@@ -128,6 +142,7 @@ async def test_a_failover_goes_on_and_each_service_is_restarted(
                 assert await client.receive_some() == b"+OK\r\n"
             await until(lambda: any(b"parallel-syncs" in body for _, body in got))
             await until(lambda: "parallel-syncs" in ran.read_text())
+            await until(lambda: any("parallel-syncs" in text for text in written))
             await until(lambda: api.objects["endpointslices", "redis-master"]["ports"][0]["port"] == replica.port)
             assert await trio.to_thread.run_sync(http_status, sentinel.http_port, "/metrics") == 200
         async with open_sentinel(config) as sentinel:
