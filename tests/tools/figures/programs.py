@@ -29,7 +29,7 @@ INIT: Final = {
     "time without writes per run, also while hosts are down": r"time without writes: ([\d.]+ s)",
 }
 ON_CALL: Final = {
-    "runs with a split brain, an unannounced loss, or no master in the end": r"runs, (\d+) with a finding",
+    "runs with a broken property, an unannounced loss, or no master in the end": r"runs, (\d+) with a finding",
     "runs in which two hosts could work": r"a master was possible in (\d+)",
     "of those, the operator reached a master": r"and reached in (\d+)",
     "runs with a `rescue`": r"(\d+) had a rescue",
