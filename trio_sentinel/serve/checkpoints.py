@@ -11,18 +11,18 @@ import re
 import zlib
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NoReturn
 
 import msgspec
 import trio
 
-from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
 from trio_sentinel.serve.data_files import awaits_rewrite, checkpoints_file, log_paths
+from trio_sentinel.serve.own_server import OwnServer, Session
 from trio_sentinel.serve.server_conf import ServerConf
-from trio_sentinel.wire.fields import Fields, info_fields, number
+from trio_sentinel.wire.fields import Fields, number
 
 PERIOD_S: Final = 1.0
 MAX_FILE_BYTES: Final = 128 * 1024
@@ -77,24 +77,19 @@ def places_of(checkpoints: Sequence[Checkpoint], paths: Sequence[Path]) -> dict[
     return places
 
 
-async def record_checkpoints(conf: ServerConf, access: Access) -> None:
+async def record_checkpoints(server: OwnServer) -> None:
     """Run until cancelled. The server is asked only when its file has grown."""
-    while True:
-        # RuntimeError and MemoryError: no thread can start. That must not end `serve`
-        with suppress(NoAnswer, OSError, RuntimeError, MemoryError):
-            async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
-                await _record_while_connected(server, conf)
-        await trio.sleep(PERIOD_S)
+    await server.keep_connected(partial(_record_while_connected, server.conf), pause_s=PERIOD_S)
 
 
-async def _record_while_connected(server: Connection, conf: ServerConf) -> None:
+async def _record_while_connected(conf: ServerConf, session: Session) -> NoReturn:
     last = None
     while True:
         # The file is measured first, so that INFO covers all that it has.
         end = await trio.to_thread.run_sync(end_of_log, conf, abandon_on_cancel=True)
-        if end not in (None, last) and isinstance(reply := await server.ask("INFO"), str):
+        if end not in (None, last) and (info := await session.info()) is not None:
             assert end is not None
-            if await trio.to_thread.run_sync(record, conf, end, info_fields(reply), abandon_on_cancel=True):
+            if await trio.to_thread.run_sync(record, conf, end, info, abandon_on_cancel=True):
                 last = end
         await trio.sleep(PERIOD_S)
 

@@ -13,22 +13,20 @@ from typing import Final
 import trio
 from msgspec.structs import replace
 
-from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
 from trio_sentinel.files import sync
-from trio_sentinel.interfaces import Log
-from trio_sentinel.model.records.title import TITLE_SETTING, Title
-from trio_sentinel.model.values import Flushing, Level
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.values import Flushing
 from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.own_server import OwnServer, Session
 from trio_sentinel.serve.server_conf import FLUSHING, ServerConf
-from trio_sentinel.wire.fields import Fields, fields_of, info_fields
-from trio_sentinel.wire.marker import SERVE_NEEDS
+from trio_sentinel.wire.fields import Fields, fields_of
 from trio_sentinel.wire.replies import ErrorText
 
 PERIOD_S: Final = 1.0
 """CONFIG SET is noticed within this time ..."""
 OFF_PERIOD_S: Final = 10.0
 """... or this one if the server does not flush, so that nothing depends on it."""
+CANNOT_RECORD: Final = "Cannot record that the server flushes, so a failover may wait for all hosts"
 
 
 def flushing_note(conf: ServerConf, now_s: int) -> Flushing | None:
@@ -52,45 +50,40 @@ def _identity(conf: ServerConf) -> bytes:
     return repr(described).encode()
 
 
-async def watch_flushing(conf: ServerConf, access: Access, started_at_s: int, log: Log) -> None:
+async def watch_flushing(server: OwnServer) -> None:
     """Keep the record and the note up to date, until cancelled."""
-    logged = ""
-    while True:
-        pause_s = OFF_PERIOD_S
+
+    async def talk(session: Session) -> float:
         try:
-            async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
-                while await _check(server, conf, started_at_s):  # noqa: ASYNC110
-                    await trio.sleep(PERIOD_S)
-        except NoAnswer:
-            pause_s = PERIOD_S
-        except (OSError, RuntimeError, MemoryError) as error:  # as when no thread can start. That must not end `serve`
-            if conf.flushes and str(error) != logged:
-                logged = str(error)
-                log(
-                    Level.WARNING,
-                    f"Cannot record that the server flushes, so a failover may wait for all hosts: {error}",
-                )
-        await trio.sleep(pause_s)
+            while await _check(session, server):  # noqa: ASYNC110
+                await trio.sleep(PERIOD_S)
+        except OSError as error:
+            if server.conf.flushes:
+                server.warn(CANNOT_RECORD, error)
+        return OFF_PERIOD_S
+
+    await server.keep_connected(talk, pause_s=PERIOD_S, problem=CANNOT_RECORD if server.conf.flushes else "")
 
 
-async def _check(server: Connection, conf: ServerConf, started_at_s: int) -> bool:
+async def _check(session: Session, server: OwnServer) -> bool:
     """Returns whether the server may be flushing. Redis 6 rejects the query, and never counts. Raises OSError."""
-    reply = await server.ask("CONFIG", "GET", *FLUSHING)
+    conf, reply = server.conf, await session.ask("CONFIG", "GET", *FLUSHING)
     if isinstance(reply, ErrorText) and reply.text.startswith("BUSY"):
         return True
     is_on = not isinstance(reply, ErrorText) and FLUSHING.items() <= fields_of(reply).items()
     if not is_on:
         await trio.to_thread.run_sync(_withdraw, conf)
-    if isinstance(reply := await server.ask("CONFIG", "GET", TITLE_SETTING), ErrorText):
-        raise PermissionError(f"{reply.text}. Grant its user {SERVE_NEEDS}")
-    title = Title.of(fields_of(reply))
-    if (note := title.flushing or Flushing(started_at_s)).is_on != is_on:
-        await server.ask("CONFIG", "SET", TITLE_SETTING, replace(title, flushing=note._replace(is_on=is_on)).render())
+
+    def noted(title: Title) -> Title:
+        note = title.flushing or Flushing(server.started_at_s)
+        return title if note.is_on == is_on else replace(title, flushing=note._replace(is_on=is_on))
+
+    await session.change_title(noted)
     if is_on:
         with suppress(FileNotFoundError):  # it has no files yet
             identity = await trio.to_thread.run_sync(_identity, conf)  # first, so that INFO shows any rewrite in it
-            if isinstance(info := await server.ask("INFO", "persistence", "replication"), str):
-                await trio.to_thread.run_sync(_record, conf, identity, info_fields(info))
+            if (info := await session.info("persistence", "replication")) is not None:
+                await trio.to_thread.run_sync(_record, conf, identity, info)
     return is_on
 
 

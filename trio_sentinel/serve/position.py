@@ -11,19 +11,14 @@ from typing import Final
 import trio
 from msgspec.structs import replace
 
-from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
-from trio_sentinel.interfaces import Log
-from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import detach_address
-from trio_sentinel.model.values import Address, Applied, Level
+from trio_sentinel.model.values import Address, Applied
 from trio_sentinel.serve.aof_tail import read_tail_in_time
 from trio_sentinel.serve.checkpoints import is_writing_first_file
 from trio_sentinel.serve.data_files import awaits_rewrite
+from trio_sentinel.serve.own_server import OwnServer, Session
 from trio_sentinel.serve.server_conf import ServerConf
-from trio_sentinel.wire import marker
-from trio_sentinel.wire.fields import Fields, fields_of, info_fields, number
-from trio_sentinel.wire.replies import ErrorText
+from trio_sentinel.wire.fields import Fields, number
 
 CANNOT_REPORT: Final = "Cannot report the server's position"
 AGAIN_S: Final = 0.05
@@ -31,31 +26,25 @@ MOST_PAUSE_S: Final = 5.0
 """The pause between two connections doubles up to this while the server does not answer."""
 
 
-async def report_positions(conf: ServerConf, access: Access, log: Log) -> None:
+async def report_positions(server: OwnServer) -> None:
     """Run until cancelled. The command that detaches a server also disconnects its clients, so an idle connection
     notices it without polling."""
-    pause_s, logged = AGAIN_S, ""
-    while True:
-        try:
-            async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
-                if (info := await _wait_written(server, conf)) is not None:
-                    pause_s = AGAIN_S
-                    if (refusal := await _report(server, conf, info)) not in ("", logged):
-                        log(Level.WARNING, f"{CANNOT_REPORT}: {refusal}. Grant its user {marker.SERVE_NEEDS}")
-                        logged = refusal
-                    await server.hear()
-        except NoAnswer:
-            pass
-        except (RuntimeError, MemoryError) as error:  # as when no thread can start. That must not end `serve`
-            log(Level.WARNING, f"{CANNOT_REPORT}: {error!r}")
-        await trio.sleep(pause_s)
-        pause_s = min(2 * pause_s, MOST_PAUSE_S)
+
+    async def talk(session: Session) -> float:
+        if (info := await _wait_written(session, server.conf)) is not None:
+            try:
+                await _report(session, server.conf, info)
+            except PermissionError as error:  # the next attempt would count the file again, and fail too
+                server.warn(CANNOT_REPORT, error)
+            await session.wait_closed()
+        return AGAIN_S
+
+    await server.keep_connected(talk, pause_s=AGAIN_S, most_pause_s=MOST_PAUSE_S, problem=CANNOT_REPORT)
 
 
-async def _wait_written(server: Connection, conf: ServerConf) -> Fields | None:
+async def _wait_written(session: Session, conf: ServerConf) -> Fields | None:
     """The server's INFO; of a detached one, as soon as its file has all its writes. None if it is refused."""
-    while isinstance(reply := await server.ask("INFO"), str):
-        info = info_fields(reply)
+    while (info := await session.info()) is not None:
         if not (_is_detached(info) and (number(info, "aof_buffer_length") or is_writing_first_file(conf, info))):
             return info
         await trio.sleep(AGAIN_S)
@@ -67,19 +56,15 @@ def _is_detached(info: Fields) -> bool:
     return detach_address.is_mark(source) and info.get("loading") != "1"
 
 
-async def _report(server: Connection, conf: ServerConf, info: Fields) -> str:
-    """Returns the server's error, if any. The note names the offset, so it is void once the server goes on."""
+async def _report(session: Session, conf: ServerConf, info: Fields) -> None:
+    """The note names the offset, so it is void once the server goes on. Raises PermissionError."""
     has_stream = info.get("repl_backlog_active") == "1"  # otherwise the note of its start still holds
     if not (_is_detached(info) and has_stream and info.get("aof_enabled") == "1"):
-        return ""
+        return
     if info.get("aof_rewrite_scheduled") == "1" or awaits_rewrite(conf):
-        return ""
+        return
     tail = await read_tail_in_time(conf)
     if tail is None or tail.marker is None:
-        return ""
+        return
     applied = Applied(str(info.get("run_id")), number(info, "slave_repl_offset"), tail.marker, tail.size)
-    reply = await server.ask("CONFIG", "GET", TITLE_SETTING)
-    if not isinstance(reply, ErrorText):
-        title = replace(Title.of(fields_of(reply)), applied=applied).render()
-        reply = await server.ask("CONFIG", "SET", TITLE_SETTING, title)
-    return reply.text if isinstance(reply, ErrorText) else ""
+    await session.change_title(lambda title: replace(title, applied=applied))

@@ -44,6 +44,7 @@ from trio_sentinel.serve.machine import (
     start_server,
     status_of,
 )
+from trio_sentinel.serve.own_server import Duty, OwnServer
 from trio_sentinel.serve.position import report_positions
 from trio_sentinel.serve.prepare import (
     disable_aof,
@@ -163,16 +164,11 @@ class Supervisor:
                 return CANNOT_START
             if notes.restored_start_s is not None:
                 nursery.start_soon(self._follow_restored_load)
-            if self._not_restored is not None:
-                nursery.start_soon(withdraw_restore_note, sentinels, plan.conf)
             if plan is not configured:
                 nursery.start_soon(self._disable_aof, sentinels, configured)
-            elif plan.conf.appendonly and plan.conf.here.port:
-                own = replace(plan.servers, timeout_s=OWN_SERVER_S)
-                nursery.start_soon(report_positions, plan.conf, own, self._log)
-                nursery.start_soon(watch_flushing, plan.conf, own, int(time.time()), self._log)
-                if plan.salvage is not None:
-                    nursery.start_soon(record_checkpoints, plan.conf, own)
+            own = OwnServer(plan.conf, replace(plan.servers, timeout_s=OWN_SERVER_S), self._log, int(time.time()))
+            for duty in self._duties(configured.conf):
+                nursery.start_soon(duty, own)
             async with move_on_when(wait_any, server.wait, self._stop.wait):
                 await self._after_start(sentinels, master, nursery)
         await wait_any(server.wait, self._stop.wait)
@@ -185,6 +181,16 @@ class Supervisor:
         async with move_on_when(self._stop.wait):
             await self._see_to_replacement()
         return status_of(code)
+
+    def _duties(self, conf: ServerConf) -> list[Duty]:
+        """What runs in the background for as long as the server does."""
+        duties: dict[Duty, bool] = {
+            withdraw_restore_note: self._not_restored is not None,
+            report_positions: conf.appendonly,
+            watch_flushing: conf.appendonly,
+            record_checkpoints: conf.appendonly and self._plan.salvage is not None,
+        }
+        return [duty for duty, is_needed in duties.items() if is_needed and conf.here.port]
 
     async def _restore(self, sentinels: Sentinels) -> NotRestored | None:
         conf, log = self._plan.conf, self._log

@@ -23,6 +23,7 @@ from trio_sentinel.serve.checkpoints import (
     record_checkpoints,
 )
 from trio_sentinel.serve.data_files import checkpoints_file, log_paths
+from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.server_conf import ServerConf
 
 INFO = MASTER_INFO | {"master_replid": "A", "master_repl_offset": "500"}
@@ -129,7 +130,7 @@ async def test_each_growth_gets_one_checkpoint_when_the_server_is_ready(
 
     conf, server = files(tmp_path, WRITE), deployment.server
     server.is_up = False
-    nursery.start_soon(record_checkpoints, conf, ACCESS)
+    nursery.start_soon(record_checkpoints, OwnServer(conf, ACCESS, deployment.write))
     assert await later() == []
     server.is_up, server.info["loading"] = True, "1"
     assert await later() == []
@@ -152,7 +153,7 @@ async def test_a_write_that_follows_the_reply_is_after_the_checkpoint(
     conf = files(tmp_path, WRITE)
     deployment.nodes[conf.here] = Writing()
     with trio.move_on_after(PERIOD_S / 2):
-        await record_checkpoints(conf, ACCESS)
+        await record_checkpoints(OwnServer(conf, ACCESS, deployment.write))
     assert places(conf) == [len(WRITE)]
 
 

@@ -18,6 +18,7 @@ from trio_sentinel.model.values import Flushing
 from trio_sentinel.serve import flushing
 from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
 from trio_sentinel.serve.flushing import OFF_PERIOD_S, flushing_note, watch_flushing
+from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.server_conf import FLUSHING
 from trio_sentinel.wire import resp
 
@@ -60,7 +61,7 @@ class Server(Process):
 
     async def watch(self, seconds: float = CHECK_S) -> None:
         with trio.move_on_after(seconds):
-            await watch_flushing(self.conf, Access(), STARTED_S, lambda level, text: self.log.append(text))
+            await watch_flushing(OwnServer(self.conf, Access(), lambda level, text: self.log.append(text), STARTED_S))
 
     def restarts_complete(self) -> bool:
         return flushing_note(self.conf, STARTED_S).is_file_complete

@@ -12,6 +12,7 @@ from tests.unit.serve.deployment import ACCESS, DETACHED, Deployment, Server
 from tests.unit.serve.test_aof_tail import FIRST, WRITE, files, marked
 from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.values import Applied
+from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.position import MOST_PAUSE_S, report_positions
 
 ONE_WRITE = Applied("a" * 8, 500, FIRST, len(WRITE))
@@ -26,7 +27,7 @@ def server(deployment: Deployment, nursery: trio.Nursery, tmp_path: Path) -> Ser
 
     async def report() -> None:
         await trio.testing.wait_all_tasks_blocked()
-        await report_positions(conf, ACCESS, deployment.write)
+        await report_positions(OwnServer(conf, ACCESS, deployment.write))
 
     nursery.start_soon(report)
     deployment.server.info |= DETACHED | {"slave_repl_offset": "500", "slave_read_repl_offset": "600"}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -12,24 +11,22 @@ import trio
 from attrs import frozen
 from msgspec.structs import replace
 
-from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import data_files
 from trio_sentinel.serve.data_files import exists, path_of
+from trio_sentinel.serve.own_server import OwnServer, Session
 from trio_sentinel.serve.prepare import how_to_decompress
 from trio_sentinel.serve.restore import files
 from trio_sentinel.serve.restore.files import BACKUP_FILE, IGNORED_FILE
 from trio_sentinel.serve.restore.progress import Progress
 from trio_sentinel.serve.rules import Standing
-from trio_sentinel.serve.sentinels import Sentinels
 from trio_sentinel.serve.server_conf import ServerConf
-from trio_sentinel.wire.fields import fields_of
 
 LOOK_S: Final = 2.0
+MOST_PAUSE_S: Final = 60.0
 
 
 class _Refusal(NamedTuple):
@@ -144,15 +141,13 @@ def _described(error: OSError) -> str:
     return f"{error.strerror or error}" + (f" ({path})" if path else "")
 
 
-async def withdraw_restore_note(sentinels: Sentinels, conf: ServerConf) -> None:
+async def withdraw_restore_note(server: OwnServer) -> None:
     """Once the operator has removed the ignored backup, take the note about it out of the server's title."""
-    while True:
+    # Renamed back, it still awaits its restart.
+    while exists(server.conf, IGNORED_FILE) or exists(server.conf, BACKUP_FILE):  # noqa: ASYNC110
         await trio.sleep(LOOK_S)
-        if exists(conf, IGNORED_FILE) or exists(conf, BACKUP_FILE):  # renamed back, it still awaits its restart
-            continue
-        with suppress(NoAnswer):
-            title = fields_of(await sentinels.tell(conf.here, "CONFIG", "GET", TITLE_SETTING)).get(TITLE_SETTING)
-            if title is not None:
-                title = replace(Title.parse(title), unrestored=None).render()
-                await sentinels.tell(conf.here, "CONFIG", "SET", TITLE_SETTING, title)
-            return
+
+    async def talk(session: Session) -> None:
+        await session.change_title(lambda title: replace(title, unrestored=None))
+
+    await server.keep_connected(talk, pause_s=LOOK_S, most_pause_s=MOST_PAUSE_S)
