@@ -279,6 +279,8 @@ class Marker(NamedTuple):
     """Whether ``serve`` has seen every exit since the last write, so that no power failure has cut the file."""
     is_rewritten: bool = False
     """Whether the file was rewritten after the marker, so that only the writes since then were counted."""
+    replicated_bytes: int | None = None
+    """As in `FileEnd`."""
 
 
 class FileEnd(NamedTuple):
@@ -290,6 +292,9 @@ class FileEnd(NamedTuple):
     is_whole: bool = False
     noted_at_s: int | None = None
     """By the server's clock. Notes of 0.2.0 lack this, and the marker's `since_s`."""
+    replicated_bytes: int | None = None
+    """The part of `tail_bytes` that is the same in the file of every server with this data (``serve/aof_tail.py``).
+    Notes up to 0.4.0 lack this."""
 
 
 class Applied(NamedTuple):
@@ -300,6 +305,8 @@ class Applied(NamedTuple):
     offset: int
     marker: Position
     tail_bytes: int
+    replicated_bytes: int | None = None
+    """As in `FileEnd`."""
 
     def is_about(self, run_id: str | None, offset: int) -> bool:
         """Whether the note is for exactly this data."""

@@ -2,6 +2,11 @@
 
 The files are searched backwards for the marker, and parsed from there like the server does when it loads them. They are
 not mapped into memory, because a read error would then kill this process with SIGBUS.
+
+The sentinels order servers by that count. So it must be equal for all servers at one place in the master's stream, and
+grow with each transaction that changes data. A file is no copy of the stream: a server appends what has changed its own
+memory. `_is_replicated` leaves out the difference. It cannot recognise the writes of a replica that is writable or
+evicts keys itself, so ``doctor`` warns about those.
 """
 
 from __future__ import annotations
@@ -34,6 +39,8 @@ MAX_UNMARKED_BYTES: Final = 1024 * 1024
 """The count after the base file stops here. It is only a lower bound, and most such files never had a marker."""
 MAX_CANDIDATES: Final = 8
 """What looks like the last marker may be in an unfinished transaction, or inside a client's value."""
+STORED_READS: Final = frozenset({b"PFCOUNT"})
+"""Reads that cache their result in the key. The server that answers one appends it to its file, even a replica."""
 _SET_MARKER: Final = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(marker.KEY), marker.KEY.encode())
 _CUT_LENGTH: Final = re.compile(rb"[0-9]{0,18}\r?")
 
@@ -45,6 +52,8 @@ class Tail(NamedTuple):
     """None if a rewrite has moved it into the base file."""
     size: int
     """Of the writes after the marker, or at least that much after the base file, in RESP."""
+    replicated: int
+    """The part of `size` that the file of every server with this data has."""
 
 
 class _Damaged(Exception):
@@ -60,9 +69,9 @@ async def position_note(conf: ServerConf, *, saw_exit: bool = False, is_master: 
     without a file yet gets a note too, so that the sentinels know from the first day that its file will be read. The
     file of one that starts as the master is compared with no other."""
     if is_master or (tail := await read_tail_in_time(conf)) is None:
-        return FileEnd(None, 0) if conf.appendonly and not uses_aof(conf) else None
-    whole = is_whole(conf, Title(position=FileEnd(*tail)).render().strip(), saw_exit=saw_exit)
-    return FileEnd(*tail, is_whole=whole, noted_at_s=int(time.time()))
+        return FileEnd(None, 0, replicated_bytes=0) if conf.appendonly and not uses_aof(conf) else None
+    whole = is_whole(conf, Title(position=FileEnd(tail.marker, tail.size)).render().strip(), saw_exit=saw_exit)
+    return FileEnd(tail.marker, tail.size, whole, int(time.time()), tail.replicated)
 
 
 async def read_tail_in_time(conf: ServerConf, paths: Sequence[Path] = ()) -> Tail | None:
@@ -113,8 +122,8 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
     """Parse from a marker, which is always written in a transaction, or else from the start. Raises _Damaged, also if
     the marker has no EXEC."""
     position: Position | None = None
-    total, in_transaction, start = 0, marker_at is not None, marker_at or 0
-    applied = None if in_transaction else Tail(None, 0)
+    total, replicated, in_transaction, start = 0, 0, marker_at is not None, marker_at or 0
+    applied = None if in_transaction else Tail(None, 0, 0)
     for path in paths:
         is_last = path == paths[-1]
         for words, size in _commands(path, start, checkpoint, may_be_cut=is_last):
@@ -125,11 +134,12 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
                 in_transaction = not in_transaction
             elif is_marker_command(words):
                 if name == b"SET":  # eviction deletes only the key, and the count goes on
-                    position, total = marker.parse(words[2]), 0
+                    position, total, replicated = marker.parse(words[2]), 0, 0
             elif name != b"SELECT":
                 total += size
+                replicated += size * _is_replicated(name)
             if not in_transaction:
-                applied = Tail(position, total)
+                applied = Tail(position, total, replicated)
                 if marker_at is None and total >= MAX_UNMARKED_BYTES:
                     return applied
         if in_transaction and not is_last:
@@ -138,6 +148,11 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
     if applied is None:
         raise _Damaged
     return None if applied.marker is None and marker_at is not None else applied
+
+
+def _is_replicated(name: bytes) -> bool:
+    """Whether a command in one server's file is also in that of every other server with the same data."""
+    return name not in STORED_READS
 
 
 def _commands(

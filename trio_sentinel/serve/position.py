@@ -66,5 +66,7 @@ async def _report(session: Session, conf: ServerConf, info: Fields) -> None:
     tail = await read_tail_in_time(conf)
     if tail is None or tail.marker is None:
         return
-    applied = Applied(str(info.get("run_id")), number(info, "slave_repl_offset"), tail.marker, tail.size)
+    applied = Applied(
+        str(info.get("run_id")), number(info, "slave_repl_offset"), tail.marker, tail.size, tail.replicated
+    )
     await session.change_title(lambda title: replace(title, applied=applied))

@@ -23,7 +23,7 @@ PERIOD_S: Final = 1.0
 
 
 async def carried_count(conf: ServerConf) -> Marker | None:
-    """The last marker of an earlier incremental file, and the writes after it in that file."""
+    """The last marker of an earlier incremental file, and a lower bound of the writes after it in that file."""
     await _finish(conf)
     with suppress(OSError, msgspec.DecodeError):
         return msgspec.json.decode(carried_files(conf)[1].read_bytes(), type=Marker)
@@ -54,7 +54,7 @@ async def _follow(conf: ServerConf) -> None:
     with suppress(OSError, RuntimeError, MemoryError):
         if (newest := await trio.to_thread.run_sync(_unlinked, conf)) is not None:
             tail = await read_tail_in_time(conf, carried_files(conf)[:1])
-            count = None if tail is None or tail.marker is None else Marker(tail.marker, tail.size)
+            count = None if tail is None or tail.marker is None else Marker(tail.marker, tail.replicated)
             await trio.to_thread.run_sync(_move_link, conf, newest, count)
 
 
@@ -68,7 +68,7 @@ def _move_link(conf: ServerConf, newest: Path, count: Marker | None) -> None:
     link, counted = carried_files(conf)
     if count is not None:
         with suppress(OSError):  # a full disk needs the space all the more
-            counted.write_bytes(msgspec.json.encode(count))
+            counted.write_bytes(msgspec.json.encode(count[:4]))  # earlier releases reject more fields
             sync(counted)
     link.unlink(missing_ok=True)
     link.hardlink_to(newest)

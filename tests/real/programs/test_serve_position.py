@@ -53,7 +53,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
 
     absent_master = Monitor(lab.ports.claim(), down_after_ms=60_000)
     server.follow([lab.sentinel(Kind.OURS, absent_master).port])
-    title = re.escape(f"{{title}} mine {note} since={position.since_s},") + "noted=[0-9]+"
+    title = re.escape(f"{{title}} mine {note} since={position.since_s},") + r"noted=[0-9]+ replicated-bytes=\d+"
     assert re.fullmatch(title, title_after_restart(lab, server))
     assert re.fullmatch(title, title_after_restart(lab, server)), "the saved note is replaced"
 
@@ -96,7 +96,8 @@ def test_a_detached_server_reports_the_writes_that_it_has_applied(lab: Lab, flav
     server.ask("CLIENT", "KILL", "TYPE", "normal")
     lab.wait_until(lambda: notes(server).applied is not None, "serve has counted")
     run_id, offset = server.info("server")["run_id"], server.info("replication")["slave_repl_offset"]
-    assert notes(server).applied == Applied(str(run_id)[:8], offset, position, len(stream("SET b 22")))
+    size = len(stream("SET b 22"))
+    assert notes(server).applied == Applied(str(run_id)[:8], offset, position, size, size)
 
 
 @pytest.mark.long

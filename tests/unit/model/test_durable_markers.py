@@ -168,6 +168,16 @@ def test_a_position_is_exact_only_with_a_complete_count() -> None:
     assert range_of(running(999)) == after(MARKER, 0, NO_END)  # its offset was reset
 
 
+def test_servers_are_placed_by_what_came_from_the_master_unless_one_reports_only_its_whole_tail() -> None:
+    restarted = file(at_start=FileEnd(MARKER, 600, replicated_bytes=20))
+    detached = running(applied=Applied(RUN_ID, 2000, MARKER, 600, 20))
+    for server in (restarted, detached):
+        assert range_of(server, restarted, detached, running(), gone()) == after(MARKER, 20, 20)
+        assert range_of(server, file(30)) == range_of(server, running(tail=30)) == after(MARKER, 600, 600)
+    rewritten = file(at_start=FileEnd(None, 600, replicated_bytes=20), carried=Marker(MARKER, 5))
+    assert range_of(rewritten) == after(MARKER, 25, NO_END)
+
+
 def test_the_size_of_a_range_is_known_only_within_one_marker() -> None:
     assert markers.Range(*after(MARKER, 10, 30)).bytes == 20
     assert markers.Range(*after(MARKER, 10, NO_END)).bytes is None

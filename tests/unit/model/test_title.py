@@ -24,6 +24,8 @@ RELEASED = [
 OTHER_FORMS = [
     (" position=3:900+0", "position", FileEnd(Position(3, 900), 0)),
     (" position=base+7,whole", "position", FileEnd(None, 7, True)),
+    (" position=3:9+7 since=1,noted=2 replicated-bytes=0", "position", FileEnd(Position(3, 9, 1), 7, False, 2, 0)),
+    (" applied=0a/12/3:9:1+7 replicated-bytes=5", "applied", Applied("0a", 12, Position(3, 9, 1), 7, 5)),
     (" before-import=", "before_import", ""),
 ]
 ALL = "".join(text for text, _, _ in RELEASED)
@@ -60,6 +62,12 @@ def test_notes_that_are_added_together_have_the_released_order() -> None:
 def test_only_the_operators_saved_settings_outlast_the_process() -> None:
     kept = Title.parse(f"x{ALL} newer=1").for_next_process().render()
     assert kept == "x unfenced=0,10,10 before-import=tls-ca-cert-file=/a+b newer=1"
+
+
+def test_a_count_that_an_earlier_serve_has_left_behind_is_ignored_and_removed() -> None:
+    title = Title.parse("x replicated-bytes=5 position=3:900+61")
+    assert title.position.replicated_bytes is None
+    assert title.for_next_process().render() == "x"
 
 
 def test_a_file_that_was_cut_earlier_gets_no_note_of_a_clean_start() -> None:

@@ -26,6 +26,10 @@ def marked(position: Position, before: str = f"DEL {KEY}") -> bytes:
     return stream(f"MULTI,SELECT 15,{before}") + encoded((b"SET", KEY.encode(), value)) + stream("EXEC")
 
 
+def tail(position: Position | None, size: int) -> Tail:
+    return Tail(position, size, size)
+
+
 def files(directory: Path, *parts: bytes) -> ServerConf:
     lines = ["# comment", "file a.aof.1.base.rdb seq 1 type b", "file a.aof.0.incr.aof seq 0 type h"]
     for number, part in enumerate(parts, 9):
@@ -38,7 +42,14 @@ def files(directory: Path, *parts: bytes) -> ServerConf:
 def test_only_the_writes_after_the_last_marker_count(tmp_path: Path) -> None:
     last = marked(SECOND) + b"#TS:17\r\n" + stream("SELECT 0,SET a 1,multi,SET a 1,select 1,SET a 1,exec")
     conf = files(tmp_path, marked(FIRST) + WRITE, WRITE + last, b"", stream("SELECT 0") + WRITE)
-    assert read_tail(conf) == Tail(SECOND, 4 * len(WRITE))
+    assert read_tail(conf) == tail(SECOND, 4 * len(WRITE))
+
+
+@pytest.mark.parametrize("reads", ["PFCOUNT a", "pfcount a", "MULTI,PFCOUNT a,PFCOUNT b,EXEC"])
+def test_a_read_that_a_replica_has_stored_does_not_advance_its_position(tmp_path: Path, reads: str) -> None:
+    found = read_tail(files(tmp_path, marked(FIRST) + stream(reads) + WRITE + stream(reads)))
+    assert found.replicated == len(WRITE)
+    assert found.size == len(WRITE) + 2 * len(stream("PFCOUNT a")) * reads.upper().count("PFCOUNT"), "as in 0.4.0"
 
 
 @pytest.mark.parametrize("chunk_bytes", [7, 1000])
@@ -52,13 +63,13 @@ def test_what_is_cut_off_does_not_count(
 ) -> None:
     monkeypatch.setattr(aof_tail, "CHUNK_BYTES", chunk_bytes)
     for end in range(len(last)):
-        assert read_tail(files(tmp_path, marked(FIRST) + WRITE + last[:end])) == Tail(FIRST, len(WRITE)), end
+        assert read_tail(files(tmp_path, marked(FIRST) + WRITE + last[:end])) == tail(FIRST, len(WRITE)), end
 
 
 @pytest.mark.parametrize("rest", [b"", WRITE, b"x" * 1000])
 def test_a_marker_inside_a_value_is_a_client_write(tmp_path: Path, rest: bytes) -> None:
     write = encoded((b"SET", b"copy", marked(SECOND) + rest))
-    assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write))
+    assert read_tail(files(tmp_path, marked(FIRST) + write)) == tail(FIRST, len(write))
 
 
 @pytest.mark.parametrize(
@@ -89,7 +100,7 @@ def test_nothing_is_reported_in_doubt(tmp_path: Path, after: list[bytes]) -> Non
 @pytest.mark.parametrize("removal", [f"DEL {KEY}", "FLUSHALL"])
 def test_a_marker_counts_although_its_key_is_gone(tmp_path: Path, removal: str) -> None:
     size = 2 * len(WRITE) + len(stream(removal)) * (removal == "FLUSHALL")
-    assert read_tail(files(tmp_path, marked(FIRST) + WRITE + stream(removal) + WRITE)) == Tail(FIRST, size)
+    assert read_tail(files(tmp_path, marked(FIRST) + WRITE + stream(removal) + WRITE)) == tail(FIRST, size)
 
 
 @pytest.mark.parametrize("manifest", [b"", b"file", b'file "a', b"type i", b"file gone type i", b"file \0 type i"])
@@ -115,31 +126,31 @@ def test_a_part_of_the_files_is_not_counted(tmp_path: Path, monkeypatch: pytest.
 
 def test_without_a_marker_the_writes_after_the_base_file_count_up_to_a_limit(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(aof_tail, "MAX_UNMARKED_BYTES", 3 * len(WRITE))
-    assert read_tail(files(tmp_path, b"")) == Tail(None, 0)
-    assert read_tail(files(tmp_path, WRITE, WRITE + stream("MULTI,SET a 1"))) == Tail(None, 2 * len(WRITE))
+    assert read_tail(files(tmp_path, b"")) == tail(None, 0)
+    assert read_tail(files(tmp_path, WRITE, WRITE + stream("MULTI,SET a 1"))) == tail(None, 2 * len(WRITE))
     assert read_tail(files(tmp_path, WRITE + bytes(4096))) is None
-    assert read_tail(files(tmp_path, WRITE * 9)) == Tail(None, 3 * len(WRITE))
-    assert read_tail(files(tmp_path, marked(FIRST) + WRITE * 9)) == Tail(FIRST, 9 * len(WRITE))
+    assert read_tail(files(tmp_path, WRITE * 9)) == tail(None, 3 * len(WRITE))
+    assert read_tail(files(tmp_path, marked(FIRST) + WRITE * 9)) == tail(FIRST, 9 * len(WRITE))
 
 
 def test_the_marker_is_found_at_any_place_in_a_chunk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(aof_tail, "CHUNK_BYTES", 7)
     for skipped in range(1, 8):
-        assert read_tail(files(tmp_path, bytes(skipped) + marked(FIRST))) == Tail(FIRST, 0)
+        assert read_tail(files(tmp_path, bytes(skipped) + marked(FIRST))) == tail(FIRST, 0)
 
 
 def test_a_deletion_of_other_keys_with_the_marker_is_a_write(tmp_path: Path) -> None:
     write = stream(f"DEL {KEY} a")
-    assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write))
+    assert read_tail(files(tmp_path, marked(FIRST) + write)) == tail(FIRST, len(write))
 
 
 def test_a_file_that_the_manifest_no_longer_lists_can_be_counted(tmp_path: Path) -> None:
     (old := tmp_path / "old").write_bytes(marked(FIRST) + WRITE)
-    assert read_tail(files(tmp_path, marked(SECOND)), paths=[old]) == Tail(FIRST, len(WRITE))
+    assert read_tail(files(tmp_path, marked(SECOND)), paths=[old]) == tail(FIRST, len(WRITE))
 
 
 def test_an_annotation_does_not_hide_a_cut(tmp_path: Path) -> None:
-    assert read_tail(files(tmp_path, marked(FIRST) + b"#TS:17\r\n" + WRITE + WRITE[:-1])) == Tail(FIRST, len(WRITE))
+    assert read_tail(files(tmp_path, marked(FIRST) + b"#TS:17\r\n" + WRITE + WRITE[:-1])) == tail(FIRST, len(WRITE))
 
 
 def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path: Path) -> None:
@@ -151,8 +162,10 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
 
 async def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
     paths = {"aof_dir": str(tmp_path / "appendonlydir"), "aof_file": str(tmp_path / "appendonly.aof")}
-    assert await position_note(ServerConf(appendonly=True, **paths)) == FileEnd(None, 0)
-    assert await position_note(ServerConf(appendonly=True, **paths), is_master=True) == FileEnd(None, 0)
+    assert await position_note(ServerConf(appendonly=True, **paths)) == FileEnd(None, 0, replicated_bytes=0)
+    assert await position_note(ServerConf(appendonly=True, **paths), is_master=True) == FileEnd(
+        None, 0, replicated_bytes=0
+    )
     assert await position_note(ServerConf(appendonly=False, **paths)) is None
 
 
@@ -173,7 +186,7 @@ def test_memory_is_bounded(tmp_path: Path) -> None:
         file.write(b"\r\n")
     tracemalloc.start()
     try:
-        assert read_tail(conf) == Tail(FIRST, len(head) + size + 2)
+        assert read_tail(conf) == tail(FIRST, len(head) + size + 2)
         assert tracemalloc.get_traced_memory()[1] < size / 8
     finally:
         tracemalloc.stop()

@@ -15,8 +15,8 @@ from trio_sentinel.model.values import Applied
 from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.position import MOST_PAUSE_S, report_positions
 
-ONE_WRITE = Applied("a" * 8, 500, FIRST, len(WRITE))
-TWO_WRITES = ONE_WRITE._replace(tail_bytes=2 * len(WRITE))
+ONE_WRITE = Applied("a" * 8, 500, FIRST, len(WRITE), len(WRITE))
+TWO_WRITES = ONE_WRITE._replace(tail_bytes=2 * len(WRITE), replicated_bytes=2 * len(WRITE))
 RESYNC_FILE = "temp-a.aof.incr"
 
 

@@ -118,7 +118,8 @@ class Title(Struct, frozen=True):
 
     def for_next_process(self) -> Title:
         """Without the notes that end with the server's process."""
-        return replace(self, **{note.field: None for note in NOTES if note.lifetime is Lifetime.PROCESS})
+        ended: dict[str, Any] = {note.field: None for note in NOTES if note.lifetime is Lifetime.PROCESS}
+        return replace(self, source=re.sub(rf"{_REPLICATED}(?!\S)", "", self.source), **ended)
 
     def with_clean_start(self, now_s: int) -> Title:
         """For a start after a clean shutdown. A file that was cut before that shutdown is still cut."""
@@ -150,35 +151,44 @@ class Note(NamedTuple):
 
 
 _N: Final = "([0-9]{1,19})"
-_POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?"
-_APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}"
+_REPLICATED: Final = f" replicated-bytes={_N}"
+"""A word of its own, so that earlier releases still read the count before it. Their ``serve`` leaves it behind, where
+it follows no count, because new notes are appended."""
+_POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?(?:{_REPLICATED})?"
+_APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}(?:{_REPLICATED})?"
 _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
 _MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
 
 
 def _parse_position(
-    epoch: str | None, offset: str, tail_bytes: str, whole: str | None, since_s: str | None, noted_at_s: str | None
+    epoch: str | None, offset: str, tail_bytes: str, whole: str | None, *optional: str | None
 ) -> FileEnd:
-    marker = None if epoch is None else Position(int(epoch), int(offset), int(since_s or 0))
-    return FileEnd(marker, int(tail_bytes), whole is not None, None if noted_at_s is None else int(noted_at_s))
+    since_s, noted_at_s, replicated_bytes = (None if one is None else int(one) for one in optional)
+    marker = None if epoch is None else Position(int(epoch), int(offset), since_s or 0)
+    return FileEnd(marker, int(tail_bytes), whole is not None, noted_at_s, replicated_bytes)
 
 
 def _render_position(end: FileEnd) -> str:
-    marker, tail_bytes, is_whole, noted_at_s = end
+    marker, tail_bytes, is_whole, noted_at_s, replicated_bytes = end
     start = "base" if marker is None else f"{marker.epoch}:{marker.offset}"
     times = "" if marker is None or noted_at_s is None else f" since={marker.since_s},noted={noted_at_s}"
-    return f"{start}+{tail_bytes}" + (",whole" if is_whole else "") + times
+    return f"{start}+{tail_bytes}" + (",whole" if is_whole else "") + times + _render_replicated(replicated_bytes)
+
+
+def _render_replicated(count: int | None) -> str:
+    return "" if count is None else f" replicated-bytes={count}"
 
 
 def _parse_applied(process: str, *numbers: str) -> Applied:
-    offset, *marker, tail_bytes = map(int, numbers)
-    return Applied(process, offset, Position(*marker), tail_bytes)
+    offset, *marker, tail_bytes = map(int, numbers[:-1])
+    return Applied(process, offset, Position(*marker), tail_bytes, int(numbers[-1]) if numbers[-1] else None)
 
 
 def _render_applied(applied: Applied) -> str:
-    process, offset, marker, tail_bytes = applied
-    return f"{process[:_PROCESS_CHARS]}/{offset}/{marker.epoch}:{marker.offset}:{marker.since_s}+{tail_bytes}"
+    process, offset, marker, tail_bytes, replicated_bytes = applied
+    count = f"{tail_bytes}{_render_replicated(replicated_bytes)}"
+    return f"{process[:_PROCESS_CHARS]}/{offset}/{marker.epoch}:{marker.offset}:{marker.since_s}+{count}"
 
 
 def _parse_carried(*numbers: str) -> Marker:

@@ -8,7 +8,7 @@ the server's process title whether the file is flushed or as a clean shutdown le
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from trio_sentinel.model.records.profile import Profile
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import FileEnd, Marker
 
 LAUNCH_S: Final = 30
 """A server starts within this time of the notes that ``serve`` gives it."""
@@ -67,6 +68,12 @@ def started_at_s(info: bytes) -> int | None:
 def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
     """Whether a note of ``serve`` may be about the present process. Both times are from the server's clock."""
     return start is None or start.started_at_s is None or abs(start.started_at_s - noted_at_s) <= LAUNCH_S
+
+
+def have_replicated_bytes(counts: Iterable[FileEnd | Marker | None]) -> bool:
+    """Whether these files can be compared by what came from the master. Otherwise their whole tails are compared: an
+    earlier ``serve`` reports only that larger number, and its lagging server must not win by it."""
+    return all(one is None or one.tail_bytes is None or one.replicated_bytes is not None for one in counts)
 
 
 def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Collection[str]) -> bool:
@@ -117,9 +124,10 @@ def may_be_cut(s: Situation, master: Master, observed: ServerObservation, start:
 def _covers_a_witness(s: Situation, master: Master, start: FileStart) -> bool:
     """Whether all but W servers have come back with complete files that are no longer than this one. That rests on
     their notes alone, so it holds after a rescue too."""
-    servers, end = s.observations.masters[master.name].servers.values(), _end(start)
+    servers = s.observations.masters[master.name].servers.values()
     starts = (one.file_start for one in servers if one.command.open and one.file_start is not None)
-    ends = (_end(one) for one in starts if is_complete(one) and not one.has_rejoined and one.entry == start.entry)
+    complete = (one for one in starts if is_complete(one) and not one.has_rejoined and one.entry == start.entry)
+    end, *ends = _ends(start, *complete)
     covered = sum(its is not None and end is not None and its <= end for its in ends)
     return not master.ledger.readers and 0 < s.confirmations(master) >= len(servers) - covered
 
@@ -141,23 +149,26 @@ def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Los
 def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
     if other is None or not (is_complete(start) and is_complete(other)):
         return False
-    return _end(start) is not None and _end(start) == _end(other)
+    end, other_end = _ends(start, other)
+    return end is not None and end == other_end
 
 
 def _notes(start: FileStart) -> Title:
     return Title.parse(start.title or "")
 
 
-def _end(start: FileStart) -> tuple[int, int, int] | None:
-    """The epoch and offset of the file's last marker, and the bytes after it. Notes of every release have these."""
-    end = _notes(start).position
-    return None if end is None or end.marker is None else (end.marker.epoch, end.marker.offset, end.tail_bytes)
+def _ends(*starts: FileStart) -> list[tuple[int, int, int] | None]:
+    """The epoch and offset of each file's last marker, and the bytes after it. Notes of every release have these."""
+    ends = [_notes(one).position for one in starts]
+    if have_replicated_bytes(ends):
+        ends = [one and one._replace(tail_bytes=one.replicated_bytes or 0) for one in ends]
+    return [(one.marker.epoch, one.marker.offset, one.tail_bytes) if one and one.marker else None for one in ends]
 
 
 def nothing_lost(start: FileStart) -> Loss:
     """A clean stop vouches only for the last process. This sentinel may have missed a power failure and a whole process
     since its newest entry, so the report names that entry only if the file ends in its epoch."""
-    entry, end = start.entry, _end(start)
+    entry, (end,) = start.entry, _ends(start)
     replid, epoch = (entry.replid, entry.epoch) if end and end[0] == entry.epoch else (NO_REPLID, None)
     why = STOPPED_CLEANLY if is_clean(start) else FLUSHED
     return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=why)

@@ -2,7 +2,7 @@
 
 Each promotion writes a marker with its epoch before a client can write, and the master gets a new one with each hello
 while its data changes. All copies are prefixes of one master's stream. So the last marker of a copy, and the bytes of
-writes after it, order files and running servers alike. What is not known exactly is a range.
+that stream's writes after it, order files and running servers alike. What is not known exactly is a range.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, NOTHING
-from trio_sentinel.model.servers.data.file_starts import is_of_this_start
+from trio_sentinel.model.servers.data.file_starts import have_replicated_bytes, is_of_this_start
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Epoch, Marker, MarkerReading, Millis, Position
+from trio_sentinel.model.values import Address, Epoch, FileEnd, Marker, MarkerReading, Millis, Position
 
 MARKER_BYTES: Final = 137
 """A marker's own transaction adds at least this much to the stream of a master that has a backlog."""
@@ -118,14 +118,19 @@ def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | N
         return key and Marker(key)
     if end.marker is None:  # it is in the base file, so the key has it
         before = reading.carried.tail_bytes if reading.carried and reading.carried.position == key else None
-        return key and Marker(key, (before or 0) + end.tail_bytes, is_whole=end.is_whole, is_rewritten=True)
+        return key and _counted(key, end, before or 0)
     if key is not None and key[:2] == end.marker[:2]:
-        return Marker(key, end.tail_bytes, is_whole=end.is_whole)
+        return _counted(key, end)
     if key is not None and key[:2] > end.marker[:2]:  # CONFIG REWRITE has saved the note of an earlier start
         return Marker(key)
     if end.noted_at_s is not None and is_of_this_start(observed.file_start, end.noted_at_s):
-        return Marker(end.marker, end.tail_bytes, is_whole=end.is_whole)
+        return _counted(end.marker, end)
     return None  # a key that lags behind a note proves nothing
+
+
+def _counted(position: Position, end: FileEnd, carried_bytes: int = 0) -> Marker:
+    replicated_bytes = None if end.replicated_bytes is None else carried_bytes + end.replicated_bytes
+    return Marker(position, carried_bytes + end.tail_bytes, end.is_whole, end.marker is None, replicated_bytes)
 
 
 def _applied(observed: ServerObservation, reading: MarkerReading) -> Marker | None:
@@ -135,12 +140,15 @@ def _applied(observed: ServerObservation, reading: MarkerReading) -> Marker | No
         return None
     # After a full resynchronisation, the file has the old data until its rewrite ends.
     is_own_file = not data.aof_rewriting if reading.key is None else reading.key == applied.marker
-    return Marker(applied.marker, applied.tail_bytes) if is_own_file else None
+    counted = Marker(applied.marker, applied.tail_bytes, replicated_bytes=applied.replicated_bytes)
+    return counted if is_own_file else None
 
 
 def ranges_of(master: Master, servers: Iterable[ServerObservation]) -> dict[ServerObservation, Range]:
     """Between which positions the data of each server ends."""
     found = {one: marker_of(master, one) for one in servers}
+    if have_replicated_bytes(found.values()):
+        found = {one: its and its._replace(tail_bytes=its.replicated_bytes) for one, its in found.items()}
     seen = [one.position for one in found.values() if one is not None and _is_of_newest_stream(master, one.position)]
     return {
         one: _by_offset(master, one, seen) if its is None else _range(master, one, its) for one, its in found.items()
