@@ -17,6 +17,7 @@ from trio_sentinel.cli.client.groups import group_of
 from trio_sentinel.cli.client.selection import select
 from trio_sentinel.client.access import Access, Unusable, parse_where
 from trio_sentinel.errors import StartupError
+from trio_sentinel.follow.rules import MAX_SENTINELS
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Level
@@ -27,6 +28,7 @@ from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.supervisor import Plan, Supervisor
 
 SENTINELS_VARIABLE: Final = "TRIO_SENTINEL_SENTINELS"
+COUNT_VARIABLE: Final = "TRIO_SENTINEL_SENTINEL_COUNT"
 ANSWER_S: Final = 2.0
 """How long a sentinel or a server may take to answer."""
 ABOUT: Final = """\
@@ -54,6 +56,13 @@ def make_parser() -> access.Parser:
         "--sentinels",
         metavar="HOST:PORT,...",
         help=f"the sentinels (or set {SENTINELS_VARIABLE}; {access.DEFAULT_SENTINELS})",
+    )
+    parser.add_argument(
+        "--sentinel-count",
+        metavar="N",
+        type=_count,
+        default=os.environ.get(COUNT_VARIABLE) or None,
+        help=f"how many sentinels there are, if one address leads to several (or set {COUNT_VARIABLE})",
     )
     parser.add_argument(
         "--handover-timeout",
@@ -127,6 +136,12 @@ def _port(text: str) -> int:
     return int(text)
 
 
+def _count(text: str) -> int:
+    if not (text.isdecimal() and 0 < int(text) <= MAX_SENTINELS):
+        raise argparse.ArgumentTypeError(f"must be a number from 1 to {MAX_SENTINELS}")
+    return int(text)
+
+
 async def _run(plan: Plan, readiness_port: int | None) -> int:
     from trio_sentinel.adapters.logs import Log, LogOptions
 
@@ -183,6 +198,7 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
         handover_timeout_s=given.handover_timeout,
         salvage=None if given.salvage_dir is None else _salvage(given),
         relay_port=given.relay_port,
+        sentinel_count=given.sentinel_count or 0,
     )
 
 

@@ -6,6 +6,8 @@
 2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
    positions as the sentinels do (``model/records/ledger.py``), and waits until a better replica has taken over. In
    durable mode it starts detached instead, and an election compares it with the others.
+3. The first start of a deployment has nothing to compare. But a sentinel that has lost its state knows of no data
+   either, so a majority of the configured sentinels must answer, and none of them may know of any.
 """
 
 from __future__ import annotations
@@ -257,9 +259,18 @@ class Vote:
     config_epoch: int = 0
     sentinels: int = 1
     """How many sentinels it knows, including itself."""
+    configured: int = 1
+    """How many sentinels ``serve`` was given. Unlike a sentinel's state, that number survives the loss of a disk."""
+    replicas: int = 0
+    """How many replicas it knows."""
     durable: bool = False
     leader_epoch: int = 0
     """The last epoch in which it has voted for a leader."""
+
+    @property
+    def knows_of_data(self) -> bool:
+        """Whether it has seen a replica or a failover, so that the deployment is not new."""
+        return self.replicas > 0 or self.config_epoch > 0
 
 
 @frozen(kw_only=True)
@@ -284,6 +295,7 @@ class AwaitMajority:
     needed: int
     since_s: float | None = None
     """When the time limit began, if there is one. The next step needs it."""
+    is_first_start: bool = False
 
 
 @frozen(kw_only=True)
@@ -297,15 +309,25 @@ class AwaitReplica:
     requests_failover: bool
 
 
-def missing_majority(master: Address, votes: Sequence[Vote]) -> AwaitMajority | None:
+def missing_majority(master: Address, votes: Sequence[Vote], *, is_first_start: bool = False) -> AwaitMajority | None:
     """What keeps a server from accepting `master`; None if nothing does. A vote counts only if no other master has a
-    higher config epoch. The sentinels of a new deployment do not know each other yet, so one is a majority."""
-    if votes and not any(one.durable for one in votes):
+    higher config epoch. Outside durable mode, only the first start needs a majority."""
+    if votes and not (is_first_start or any(one.durable for one in votes)):
         return None
-    needed = majority(max([len(votes), *(one.sentinels for one in votes)]))
+    needed = majority(max([len(votes), *(max(one.sentinels, one.configured) for one in votes)]))
     rival_epoch = max((one.config_epoch for one in votes if one.master != master), default=0)
     agreeing = sum(one.master == master and one.config_epoch >= rival_epoch for one in votes)
-    return None if agreeing >= needed else AwaitMajority(agreeing=agreeing, needed=needed)
+    if agreeing >= needed:
+        return None
+    return AwaitMajority(agreeing=agreeing, needed=needed, is_first_start=is_first_start)
+
+
+def _is_first_start(standing: Standing | Address, saved: Saved, votes: Sequence[Vote]) -> bool:
+    """Whether this server would become the master without a comparison, because no sentinel knows another one. In the
+    default mode, a master with data of its own needs none."""
+    if not isinstance(standing, Standing) or standing.replicas or any(one.knows_of_data for one in votes):
+        return False
+    return bool(standing.durable) or not saved.any
 
 
 def may_be_replaced(votes: Sequence[Vote]) -> bool:
@@ -339,9 +361,10 @@ def next_step(
     if forced and isinstance(standing, Standing):
         return Start(master=None)
     named = standing.address if isinstance(standing, Standing) else standing
-    if votes is not None and (missing := missing_majority(named, votes)) is not None:
+    is_first_start = _is_first_start(standing, saved, votes or ())
+    if votes is not None and (missing := missing_majority(named, votes, is_first_start=is_first_start)) is not None:
         is_known = isinstance(standing, Standing) or saved.any  # no sentinel would find a new server that is detached
-        if not (is_known and any(one.durable for one in votes)):
+        if is_first_start or not (is_known and any(one.durable for one in votes)):
             return missing
         since_s = now_s if since_s is None else since_s
         return (
@@ -352,12 +375,14 @@ def next_step(
     if not isinstance(standing, Standing):
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
         return Start(master=detach_address.UNASSIGNED if saved.any and may_be_replaced(votes or ()) else named)
-    if votes is not None and standing.durable and standing.replicas:
+    if votes is not None and standing.durable and not is_first_start:
         if continues and standing.paused and not (standing.failing_over or may_be_replaced(votes)):
             # The pause blocks an election, which would have nothing to compare: the files have every write of the last
             # master, and a majority has voted for no leader since.
             return Start(master=None)
         return Start(master=detach_address.mark(standing.config_epoch), blocked_by_pause=standing.paused)
+    if votes and not (saved.any or standing.replicas) and any(one.replicas for one in votes):
+        return AwaitMajority(agreeing=0, needed=0)  # `standing` is from a sentinel that has lost its state
     leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
     if not leads:
         is_alone = votes is not None and not standing.replicas

@@ -49,6 +49,8 @@ from trio_sentinel.wire.replies import ErrorText
 
 MAX_REPLICAS: Final = 16
 """At most this many are asked for INFO."""
+DRAWS: Final = 3
+"""A load balancer picks a sentinel at random, so it gets this many connections for each. Nearly always, all answer."""
 STOPPING: Final = "serve is stopping this server"
 """The reason of the drains that `serve` sets, by which it recognises them."""
 LATE: Final = "the reply is late"
@@ -60,12 +62,15 @@ OWN_SERVER_S: Final = 30.0
 class Sentinels:
     """Made by `open_sentinels`."""
 
-    def __init__(self, known: Known, sentinels: Access, servers: Access, here: Address | None = None) -> None:
+    def __init__(
+        self, known: Known, sentinels: Access, servers: Access, here: Address | None = None, count: int = 0
+    ) -> None:
         self.name = known.settings.name
         self._known = known
         self._sentinels = sentinels
         self._servers = servers
         self._here = here
+        self._count = count
         self._waiting: set[trio.Event] = set()
         self._places = list(known.settings.sentinels)
         """Those that do not answer are at the end."""
@@ -133,13 +138,19 @@ class Sentinels:
         return None
 
     async def votes(self, master: Address) -> list[Vote]:
-        """Ask the given sentinels and their peers which master they advertise. One with two addresses counts once.
-        Stops as soon as the answers settle that `master` may be accepted. Raises StartupError."""
+        """Ask the given sentinels and their peers which master they advertise. One with two addresses counts once, and
+        an address that leads to several is asked repeatedly. Stops as soon as the answers settle that `master` may
+        be accepted. Raises StartupError."""
         # The epoch comes before the address, so that an old address never has a new epoch.
         subcommands = ("MASTER", "GET-MASTER-ADDR-BY-NAME", "SENTINELS", "EXPLAIN")
         questions = [["SENTINEL", "MYID"], *(["SENTINEL", word, self.name] for word in subcommands)]
         found: dict[str, Vote] = {}
         asked, discovery_ports = set(self._places), list[Address]()
+        ids: dict[Address, str] = {}
+
+        def counted() -> list[Vote]:
+            configured = max(self._count, len({ids.get(place, place) for place in self._places}))
+            return [evolve(vote, configured=configured) for vote in found.values()]
 
         async def poll(sentinel: Address) -> None:
             answers = await self._ask(sentinel, *questions)
@@ -148,16 +159,17 @@ class Sentinels:
             my_id, fields, peers = answers[0], fields_of(answers[1]), instances_of(answers[3])
             if READ_REPLICAS in fields:  # this server would replicate from a relay, even from its own
                 discovery_ports.append(sentinel)
-            vote = found[str(sentinel if isinstance(my_id, ErrorText) else my_id)] = Vote(
+            ids[sentinel] = str(sentinel if isinstance(my_id, ErrorText) else my_id)
+            vote = found[ids[sentinel]] = Vote(
                 master=advertised,
                 config_epoch=number(fields, "config-epoch"),
                 sentinels=1 + number(fields, "num-other-sentinels"),
+                replicas=number(fields, "num-slaves"),
                 durable=_confirmations(answers[4]) > 0,
                 leader_epoch=max((one.leader_epoch for one in explained_masters(answers[4])), default=0),
             )
-            # A sentinel that has lost its state knows no peers, and must not cut the others short.
-            is_informed = vote.sentinels > 1 or not vote.durable
-            if is_informed and missing_majority(master, [*found.values()]) is None:
+            # A sentinel that has lost its state must not cut the others short.
+            if vote.knows_of_data and missing_majority(master, counted()) is None:
                 nursery.cancel_scope.cancel()
                 return
             for peer in map(address_of, peers):
@@ -166,11 +178,11 @@ class Sentinels:
                     nursery.start_soon(poll, peer)
 
         async with trio.open_nursery() as nursery:
-            for sentinel in tuple(asked):
+            for sentinel in tuple(asked) * (DRAWS * self._count if self._count > len(asked) else 1):
                 nursery.start_soon(poll, sentinel)
         if discovery_ports:
             raise StartupError(f"{discovery_ports[0]} is a discovery port. Give serve the sentinels' usual port")
-        return [*found.values()]
+        return counted()
 
     async def _replicas_known_to_others(self, sentinel: Address) -> dict[Address, Fields]:
         (peers,) = await self._ask(sentinel, ["SENTINEL", "SENTINELS", self.name]) or [None]
@@ -325,10 +337,11 @@ def _explained(reason: Reason) -> str:
 
 @asynccontextmanager
 async def open_sentinels(
-    settings: Settings, sentinels: Access, servers: Access, here: Address | None = None
+    settings: Settings, sentinels: Access, servers: Access, here: Address | None = None, count: int = 0
 ) -> AsyncIterator[Sentinels]:
-    """Stay connected to the sentinels while the block runs. `here` is the supervised server."""
+    """Stay connected to the sentinels while the block runs. `here` is the supervised server. `count`: how many
+    sentinels there are, if that is more than their addresses."""
     known = Known(settings)
     hub.join(known)
-    with closing(Sentinels(known, sentinels, servers, here)) as opened:
+    with closing(Sentinels(known, sentinels, servers, here, count)) as opened:
         yield opened

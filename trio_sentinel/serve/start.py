@@ -87,6 +87,13 @@ def _warning_for(start: Start, name: str) -> str:
 
 
 def _why_no_majority(named: Address, step: AwaitMajority, problems: str) -> str:
+    if not step.needed:
+        return "Cannot start yet: this master has no data, and only some sentinels know its replicas"
+    if step.is_first_start:
+        return (
+            f"Waiting for more sentinels before the first start of the master: {step.agreeing} of the required "
+            f"{step.needed} answer. The others may know of earlier data. Install or start them"
+        ) + (f": {problems}" if problems else "")
     return (
         f"Cannot start until a majority of the sentinels agree on the master: {step.agreeing} of the required "
         f"{step.needed} report {named}. Check that the others are running and reachable"

@@ -91,6 +91,7 @@ class Plan:
     handover_timeout_s: float
     salvage: Salvage | None = None
     relay_port: int | None = None
+    sentinel_count: int = 0
 
 
 class Supervisor:
@@ -130,7 +131,8 @@ class Supervisor:
             # Without this, a live master would be replaced as if it had crashed.
             self._log(Level.WARNING, f"A server is already listening on {plan.conf.here}. Stop it first")
             return REFUSED
-        async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
+        opening = open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here, plan.sentinel_count)
+        async with opening as sentinels:
             try:
                 with self._preparing:
                     self._not_restored = await self._restore(sentinels)

@@ -67,6 +67,7 @@ metadata:
     app.kubernetes.io/version: 0.4.0
     helm.sh/chart: trio-sentinel-0.4.0
 data:
+  sentinels: "3"
   valkey.conf: |
     port 6379
     dir /data
@@ -412,7 +413,7 @@ metadata:
   # The next upgrade compares its values with these.
   annotations:
     trio-sentinel/replicas: "3"
-    trio-sentinel/pod-checksum: dc4659312197e136756b3af38939ec36cd50b8954546456133e2f32743441e0d
+    trio-sentinel/pod-checksum: 393d77183ebbdbdbdbb0f5c1f662511685d8cd4c44e3b26f22243460377c87ad
 spec:
   serviceName: shop-server
   replicas: 3
@@ -516,6 +517,9 @@ spec:
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # From the ConfigMap, so that scaling the sentinels restarts no server.
+            - name: TRIO_SENTINEL_SENTINEL_COUNT
+              valueFrom: {configMapKeyRef: {name: shop, key: sentinels, optional: true}}
             - name: PASSWORD
               valueFrom:
                 secretKeyRef: {name: "shop", key: "password"}

@@ -128,7 +128,8 @@ class Sentinel(Node):
             case ["GET-MASTER-ADDR-BY-NAME", "mymaster"]:
                 return [*map(str, self.master)]
             case ["MASTER", "mymaster"]:
-                return _instance(self.master, "master") | {"num-other-sentinels": str(len(self.peers))} | self.fields
+                counts = {"num-other-sentinels": str(len(self.peers)), "num-slaves": str(len(self.replicas))}
+                return _instance(self.master, "master") | counts | self.fields
             case ["REPLICAS" | "SENTINELS" as kind, "mymaster"]:
                 return [_instance(*one) for one in (self.replicas if kind == "REPLICAS" else self.peers).items()]
             case ["ORDERS"]:
@@ -188,10 +189,10 @@ class Deployment:
         for view in self.views:
             view.tell(Told(named=self._named))
 
-    def client(self, *given: Address) -> Sentinels:
+    def client(self, *given: Address, count: int = 0) -> Sentinels:
         """The sentinels as `serve` sees them if it is `given` these addresses, or else all."""
         self.join(view := Known(settings_of("mymaster", given or SENTINELS, user=None, password=None)))
-        return Sentinels(view, SENTINEL_ACCESS, ACCESS, CONF.here)
+        return Sentinels(view, SENTINEL_ACCESS, ACCESS, CONF.here, count)
 
     def requests(self, subcommand: str) -> list[str]:
         """The commands of this kind that any sentinel has accepted."""

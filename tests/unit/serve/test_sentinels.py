@@ -121,9 +121,14 @@ async def test_peers_are_asked_until_there_is_a_majority(
 
 
 async def test_in_the_default_mode_the_first_vote_is_enough(deployment: Deployment, autojump_clock) -> None:
-    deployment.report(delay_s=1, peers={}, errors={"SENTINEL EXPLAIN": UNKNOWN})
+    deployment.report(delay_s=1, peers={}, replicas={OTHER: "slave"}, errors={"SENTINEL EXPLAIN": UNKNOWN})
     deployment.sentinels[2].delay_s = 0
-    assert await deployment.client().votes(ME) == [Vote(master=ME)]
+    assert await deployment.client().votes(ME) == [Vote(master=ME, configured=3, replicas=1)]
+
+
+async def test_a_sentinel_with_two_addresses_is_configured_once(deployment: Deployment, autojump_clock) -> None:
+    deployment.nodes[alias := Address("alias", 26379)] = deployment.sentinels[0]
+    assert {one.configured for one in await deployment.client(alias, *SENTINELS).votes(ME)} == {3}
 
 
 async def test_a_sentinel_with_two_addresses_is_no_majority(deployment: Deployment, autojump_clock) -> None:

@@ -247,6 +247,8 @@ class ServedServer(FakeServer):
             master=master.current_address,
             config_epoch=master.config_epoch,
             sentinels=1 + len(master.peers),
+            configured=len(self._cluster.sentinels),
+            replicas=len(master.replicas),
             durable=bool(self._cluster.extras.confirmations(master.name)),
             leader_epoch=master.leader_epoch,
         )

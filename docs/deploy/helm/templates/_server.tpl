@@ -73,6 +73,9 @@ spec:
       env:
         - name: POD
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        # From the ConfigMap, so that scaling the sentinels restarts no server.
+        - name: TRIO_SENTINEL_SENTINEL_COUNT
+          valueFrom: {configMapKeyRef: {name: {{ $name }}, key: sentinels, optional: true}}
         {{- with $passwords.server }}
         {{- include "trio-sentinel.passwordsEnv" (list "PASSWORD" .) | nindent 8 }}
         {{- if .required }}

@@ -96,9 +96,11 @@ def is_announced(s: Situation, opinion: Opinion) -> bool:
 
 
 def informed_at_ms(s: Situation, master: Master) -> Millis:
-    """From when on a sentinel that has just started has heard the members of the others, if they tell them."""
+    """From when on this sentinel has heard the members of each peer, if that tells them. A sentinel without state meets
+    its peers long after its start, and knows no replica until then."""
     timer = s.observations.masters[master.name]
-    return 0 if all(one.members is not None for one in timer.opinions.values()) else timer.since_ms + INFORMED_MS
+    met_at_ms = (one.came_at_ms or timer.since_ms for one in timer.opinions.values() if one.members is None)
+    return max((at_ms + INFORMED_MS for at_ms in met_at_ms), default=0)
 
 
 # ---------------------------------------------------------------- restarts
