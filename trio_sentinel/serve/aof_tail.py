@@ -22,9 +22,8 @@ from typing import BinaryIO, Final, NamedTuple
 
 import trio
 
-from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.values import FileEnd, Position
-from trio_sentinel.serve.data_files import incremental_paths, is_whole, uses_aof
+from trio_sentinel.serve.data_files import incremental_paths
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replication_stream import Words, is_marker_command
@@ -55,6 +54,11 @@ class Tail(NamedTuple):
     replicated: int
     """The part of `size` that the file of every server with this data has."""
 
+    @property
+    def end(self) -> FileEnd:
+        """As a note, which claims nothing more."""
+        return FileEnd(self.marker, self.size, replicated_bytes=self.replicated)
+
 
 class _Damaged(Exception):
     """These bytes are not what a server writes."""
@@ -62,16 +66,6 @@ class _Damaged(Exception):
 
 class _Truncated(Exception):
     """The file ends inside a command."""
-
-
-async def position_note(conf: ServerConf, *, saw_exit: bool = False, is_master: bool = False) -> FileEnd | None:
-    """The note for the title of a server that is about to load its files; None if their position is unknown. One
-    without a file yet gets a note too, so that the sentinels know from the first day that its file will be read. The
-    file of one that starts as the master is compared with no other."""
-    if is_master or (tail := await read_tail_in_time(conf)) is None:
-        return FileEnd(None, 0, replicated_bytes=0) if conf.appendonly and not uses_aof(conf) else None
-    whole = is_whole(conf, Title(position=FileEnd(tail.marker, tail.size)).render().strip(), saw_exit=saw_exit)
-    return FileEnd(tail.marker, tail.size, whole, int(time.time()), tail.replicated)
 
 
 async def read_tail_in_time(conf: ServerConf, paths: Sequence[Path] = ()) -> Tail | None:

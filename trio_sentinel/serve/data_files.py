@@ -90,7 +90,7 @@ def checkpoints_file(conf: ServerConf) -> Path:
 
 
 def flushed_file(conf: ServerConf) -> Path:
-    """See ``flushing.py``."""
+    """See ``control.py``."""
     return Path(f"{conf.aof_file}.flushed")
 
 
@@ -180,93 +180,22 @@ def _tail(path: Path) -> bytes:
         return file.read()
 
 
-def note_start(conf: ServerConf) -> None:
-    """The server is about to start."""
-    _withdraw(_clean_file(conf))
-    if conf.appendonly:
-        _withdraw(_stop_file(conf))
-    elif _has_aof(conf):  # the last run may have been killed before `note_stop`
+def note_run_without_aof(conf: ServerConf) -> None:
+    """The server is about to start. With ``appendonly no``, its dump may become newer than its append-only file."""
+    if not conf.appendonly and _has_aof(conf):  # the last run may have been killed before `write_stop`
         stop = _read_stop(conf)
         is_current = stop is not None and stop.aof in ("", _aof_identity(conf))
         _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
 
 
-def _withdraw(record: Path) -> None:
-    with suppress(OSError):
-        record.unlink()
-        sync(record.parent)  # a power failure must not bring it back
-
-
-def note_stop(conf: ServerConf, *, is_clean: bool = False, is_in_sync: bool = False, is_master: bool = False) -> None:
-    """The server has exited. After a clean shutdown, all its data is on the disk. `is_in_sync`: it was a replica with a
-    link to its master."""
-    if conf.appendonly:
-        _write_stop(conf, _stop_now(conf))
-        with suppress(OSError):
-            _as_master_file(conf).unlink(missing_ok=True)
-            if is_clean:
-                _clean_file(conf).write_bytes(_fingerprint(conf))
-            if is_clean and is_in_sync:
-                _in_sync_file(conf).write_bytes(_fingerprint(conf))
-            if is_clean and is_master:
-                _as_master_file(conf).write_bytes(_fingerprint(conf))
+def write_stop(conf: ServerConf) -> None:
+    """The server has stopped using its append-only file."""
+    _write_stop(conf, _stop_now(conf))
 
 
 def forget_stop(conf: ServerConf) -> None:
     """The files of the last stop are being replaced. Raises OSError."""
-    _stop_file(conf).unlink(missing_ok=True)
-
-
-def was_stop_clean(conf: ServerConf) -> bool:
-    """Whether the append-only files are as a clean shutdown left them. `note_start` ends that."""
-    with suppress(OSError):
-        return uses_aof(conf) and _head(_clean_file(conf)) == _fingerprint(conf)
-    return False
-
-
-def was_stop_in_sync(conf: ServerConf) -> bool:
-    """Whether the append-only files are as a replica left them that was in sync. Raises OSError."""
-    return _head(_in_sync_file(conf)) == _fingerprint(conf)
-
-
-def was_stop_as_master(conf: ServerConf) -> bool:
-    """Whether the last process was a master, and left all its data in the append-only files."""
-    return was_stop_clean(conf) and _head(_as_master_file(conf)) == _head(_clean_file(conf))
-
-
-def _as_master_file(conf: ServerConf) -> Path:
-    return Path(f"{conf.aof_file}.as-master")
-
-
-def _in_sync_file(conf: ServerConf) -> Path:
-    return Path(f"{conf.aof_file}.in-sync")
-
-
-def _clean_file(conf: ServerConf) -> Path:
-    return Path(f"{conf.aof_file}.clean")
-
-
-def _fingerprint(conf: ServerConf) -> bytes:
-    """Changes if an append-only file is written, or replaced by a copy. Raises OSError."""
-    files = {path.name: path.stat() for path in aof_files(conf)}
-    described = sorted((name, one.st_size, one.st_ino, one.st_mtime_ns) for name, one in files.items())
-    return repr(described).encode()[:HEAD_BYTES]
-
-
-def was_stop_noted(conf: ServerConf) -> bool:
-    """Whether `serve` saw the last server exit. After a power failure it did not. `note_start` ends that."""
-    return bool(_head(_stop_file(conf)))
-
-
-def is_whole(conf: ServerConf, position: str, *, saw_exit: bool) -> bool:
-    """Whether no power failure has cut the append-only file, which ends at `position`. A cut outlasts clean exits,
-    until the server has written or replicated again, so its position is remembered."""
-    path = Path(f"{conf.aof_file}.cut")
-    if saw_exit:
-        return _head(path) != position.encode()
-    with suppress(OSError):
-        path.write_text(position)
-    return False
+    stop_file(conf).unlink(missing_ok=True)
 
 
 class _Stop(NamedTuple):
@@ -279,7 +208,8 @@ class _Stop(NamedTuple):
     """Whether `serve` has started the server with ``appendonly no`` since."""
 
 
-def _stop_file(conf: ServerConf) -> Path:
+def stop_file(conf: ServerConf) -> Path:
+    """See ``control.py``."""
     return Path(f"{conf.aof_file}.stopped")
 
 
@@ -296,11 +226,11 @@ def _write_stop(conf: ServerConf, stop: _Stop) -> None:
     with suppress(OSError):
         _stopped_files(conf).write_text(f"{stop.at_s},{stop.dump},{stop.aof},{stop.was_run_without:d}\n")
     with suppress(OSError):
-        _stop_file(conf).write_text(f"{stop.at_s}\n")
+        stop_file(conf).write_text(f"{stop.at_s}\n")
 
 
 def _read_stop(conf: ServerConf) -> _Stop | None:
-    if not (at_s := _head(_stop_file(conf)).strip()).isdigit():
+    if not (at_s := _head(stop_file(conf)).strip()).isdigit():
         return None
     match _head(_stopped_files(conf)).decode("ascii", "replace").strip().split(","):
         case [its_s, dump, aof, without] if its_s == at_s.decode():

@@ -18,8 +18,9 @@ from typing import Final
 
 from attrs import frozen
 
+from trio_sentinel.serve import control, control_files
 from trio_sentinel.serve.checkpoints import Checkpoint, keys_in, places_of, read_checkpoints
-from trio_sentinel.serve.data_files import checkpoints_file, data_paths, log_paths, was_stop_in_sync
+from trio_sentinel.serve.data_files import checkpoints_file, data_paths, log_paths
 from trio_sentinel.serve.rules import history_of, master_has
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.serve.server_conf import ServerConf
@@ -67,7 +68,8 @@ def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence 
     beyond = [one for one in beyond if one not in shared]
     # A master that has lost its data is empty only until the first write.
     lacks_most = is_serving and not shared and any(2 * keys_in(master) < one.keys for one in checkpoints[-1:])
-    if was_stop_in_sync(conf) and not (beyond or lacks_most or (is_empty and not shared)):
+    was_in_sync = control.was_in_sync(control_files.read(conf), control_files.look(conf))
+    if was_in_sync and not (beyond or lacks_most or (is_empty and not shared)):
         return None
     # A file that is measured during a write can end inside a command.
     usable = (one for one in reversed(shared) if one in places and _begins_command(paths, places[one]))

@@ -85,7 +85,7 @@ async def prepare_files(conf: ServerConf, log: Log, *, is_master: bool) -> None:
         log(Level.WARNING, "The append-only file has newer data than the dump, but 'appendonly no' ignores it")
     if not is_master:
         consume_signal_file(conf, log, is_master=False)
-    data_files.note_start(conf)
+    data_files.note_run_without_aof(conf)
 
 
 def consume_signal_file(conf: ServerConf, log: Log, *, is_master: bool) -> None:

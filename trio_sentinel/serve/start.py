@@ -8,7 +8,8 @@ import trio
 
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data, was_stop_as_master
+from trio_sentinel.serve import control, control_files
+from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
@@ -45,7 +46,7 @@ async def find_master(
         named = standing.address if isinstance(standing, Standing) else standing
         votes = await sentinels.votes(named) if starting else None
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
-        continues = not_restored and was_stop_as_master(conf)
+        continues = not_restored and control.was_master(control_files.read(conf), control_files.look(conf))
         step = next_step(
             standing,
             saved,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -24,16 +25,12 @@ from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.aof_tail import position_note
+from trio_sentinel.serve import control, control_files
+from trio_sentinel.serve.aof_tail import read_tail_in_time
 from trio_sentinel.serve.checkpoints import record_checkpoints
-from trio_sentinel.serve.data_files import (
-    is_dump_stale,
-    note_start,
-    note_stop,
-    was_stop_clean,
-    was_stop_noted,
-)
-from trio_sentinel.serve.flushing import flushing_note, watch_flushing
+from trio_sentinel.serve.control import Exit
+from trio_sentinel.serve.data_files import is_dump_stale, note_run_without_aof
+from trio_sentinel.serve.flushing import watch_flushing
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -136,25 +133,13 @@ class Supervisor:
             try:
                 with self._preparing:
                     self._not_restored = await self._restore(sentinels)
-                    saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
-                    position = await position_note(plan.conf, saw_exit=saw_exit, is_master=master is None)
-                    carried, now_s = await carried_count(plan.conf), int(time.time())
-                    is_restored = is_installed(plan.conf)  # also if it was stopped cleanly while it loaded the backup
-                    notes = Title(
-                        position=position,
-                        carried=carried if position and position.marker is None else None,
-                        flushing=flushing_note(plan.conf, now_s),
-                        unrestored=self._not_restored.note if self._not_restored else None,
-                        restored_start_s=now_s if is_restored else None,
-                        relay_port=plan.relay_port or None,
-                    )
-                    notes = notes.with_clean_start(now_s) if was_clean and not is_restored else notes
+                    notes = await self._note_start(is_master=master is None)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
             if plan is not configured:
-                note_start(configured.conf)  # if this start fails, the next one must load the append-only file too
+                note_run_without_aof(configured.conf)  # if this start fails, the next one must load that file too
             if self._stop.is_set():
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
@@ -177,7 +162,7 @@ class Supervisor:
         if server.poll() is None:
             return status_of(await self._shut_down(server))
         code = await server.wait()
-        note_stop(self._plan.conf, is_clean=code == 0)
+        control_files.note_exit(self._plan.conf, Exit(is_clean=code == 0))
         where = f". See its log, {plan.conf.logfile}" if plan.conf.logfile else ""
         self._log(Level.WARNING, f"The server exited with {ended_with(code)}{where}")
         async with move_on_when(self._stop.wait):
@@ -230,11 +215,31 @@ class Supervisor:
         remove_duplicates(plan.words, self._log)
         return master
 
+    async def _note_start(self, *, is_master: bool) -> Title:
+        """Save the records of a start, and return its notes. A master's file is compared with no other, and so is not
+        counted."""
+        conf = self._plan.conf
+        tail = None if is_master else await read_tail_in_time(conf)
+        carried, before = await carried_count(conf), control_files.read(conf)
+        after, notes = control.starting(
+            before,
+            control_files.look(conf),
+            None if tail is None else tail.end,
+            carried=carried,
+            flushes=conf.flushes,
+            is_restored=is_installed(conf),
+            now_s=int(time.time()),
+        )
+        with suppress(OSError):
+            control_files.save(conf, before, after)
+        unrestored = self._not_restored.note if self._not_restored else None
+        return replace(notes, unrestored=unrestored, relay_port=self._plan.relay_port or None)
+
     async def _disable_aof(self, sentinels: Sentinels, configured: Plan) -> None:
         """`sentinels` may be closed by now, which does not affect commands to servers."""
         if await disable_aof(sentinels, configured.conf, self._log):
             self._plan = configured
-            note_start(configured.conf)
+            note_run_without_aof(configured.conf)
 
     async def _carry_counts(self, sentinels: Sentinels, lasting: trio.Nursery) -> None:
         """Only durable mode has markers to count from."""
@@ -303,7 +308,7 @@ class Supervisor:
                 await shutdown.insist(server.terminate)  # a second SIGINT would skip the last save
             code = await server.wait()
             is_clean = code == 0 and shutdown.is_appending
-            note_stop(self._plan.conf, is_clean=is_clean, is_in_sync=shutdown.is_in_sync, is_master=shutdown.is_master)
+            control_files.note_exit(self._plan.conf, Exit(is_clean, shutdown.is_in_sync, shutdown.is_master))
             await end_drain(sentinels, plan.conf)
         return code
 

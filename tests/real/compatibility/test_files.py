@@ -8,11 +8,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from tests.unit.serve.records import (
+    note_start,
+    was_stop_noted,
+)
 from trio_sentinel import ANY_PORT, Monitor, SentinelConfig, open_sentinel
 from trio_sentinel.adapters import journal_file
 from trio_sentinel.cli import main
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.serve import aof_tail, checkpoints, data_files, server_conf
+from trio_sentinel.serve import checkpoints, data_files, server_conf
 
 STORED = sorted(Path(__file__).parent.glob("files-*"))
 FORMAT_3, FORMAT_4, FORMAT_5 = (Path(__file__).with_name(f"format-{number}") for number in (3, 4, 5))
@@ -104,12 +108,8 @@ async def test_the_marker_and_the_files_of_serve_of_format_4(tmp_path: Path) -> 
     """That master's directory. The position is what the earlier version read there."""
     shutil.copytree(FORMAT_4 / "server", tmp_path, dirs_exist_ok=True)
     conf = server_conf.read(["redis-server", "--dir", str(tmp_path), "--appendonly", "yes"], lambda _: [])
-    assert data_files.uses_aof(conf) and data_files.was_stop_noted(conf)
-    assert (
-        Title(position=await aof_tail.position_note(conf, saw_exit=True))
-        .render()
-        .startswith(" position=1:5439+30,whole ")
-    )
+    assert data_files.uses_aof(conf) and was_stop_noted(conf)
+    assert note_start(conf).render().startswith(" position=1:5439+30,whole ")
 
 
 async def test_the_journal_of_format_5(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

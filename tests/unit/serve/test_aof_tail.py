@@ -8,11 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.serve.records import (
+    note_start,
+    note_stop,
+)
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.model.records.title import Title
-from trio_sentinel.model.values import FileEnd, Position
+from trio_sentinel.model.values import Position
 from trio_sentinel.serve import aof_tail, data_files
-from trio_sentinel.serve.aof_tail import Tail, position_note, read_tail
+from trio_sentinel.serve.aof_tail import Tail, read_tail
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.replication_stream import encoded
@@ -160,21 +163,20 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
     assert read_tail(conf) is None
 
 
-async def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
+def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
     paths = {"aof_dir": str(tmp_path / "appendonlydir"), "aof_file": str(tmp_path / "appendonly.aof")}
-    assert await position_note(ServerConf(appendonly=True, **paths)) == FileEnd(None, 0, replicated_bytes=0)
-    assert await position_note(ServerConf(appendonly=True, **paths), is_master=True) == FileEnd(
-        None, 0, replicated_bytes=0
-    )
-    assert await position_note(ServerConf(appendonly=False, **paths)) is None
+    assert note_start(ServerConf(appendonly=True, **paths)).position[:2] == (None, 0)
+    assert note_start(ServerConf(appendonly=False, **paths)).position is None
 
 
-async def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
-    conf = files(tmp_path, marked(FIRST))
-    assert Title(position=await position_note(conf, saw_exit=True)).render().split()[0] == "position=3:100+0,whole"
-    assert Title(position=await position_note(conf, saw_exit=False)).render().split()[0] == "position=3:100+0"
-    assert Title(position=await position_note(conf, saw_exit=True)).render().split()[0] == "position=3:100+0"
-    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).is_whole
+def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
+    note_stop(conf := files(tmp_path, marked(FIRST)))
+    assert note_start(conf).render().split()[0] == "position=3:100+0,whole"
+    assert note_start(conf).render().split()[0] == "position=3:100+0"
+    note_stop(conf)
+    assert note_start(conf).render().split()[0] == "position=3:100+0"
+    note_stop(files(tmp_path, marked(FIRST) + WRITE))
+    assert note_start(conf).position.is_whole
 
 
 def test_memory_is_bounded(tmp_path: Path) -> None:
@@ -194,6 +196,6 @@ def test_memory_is_bounded(tmp_path: Path) -> None:
 
 async def test_a_slow_count_does_not_delay_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     conf = files(tmp_path, marked(FIRST) + WRITE)
-    assert Title(position=await position_note(conf)).render().split()[0] == f"position=3:100+{len(WRITE)}"
+    assert (await aof_tail.read_tail_in_time(conf)).size == len(WRITE)
     monkeypatch.setattr(aof_tail, "TIMEOUT_S", 0)
-    assert await position_note(conf) is None
+    assert await aof_tail.read_tail_in_time(conf) is None

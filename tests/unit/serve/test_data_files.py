@@ -13,12 +13,20 @@ import trio
 from attrs import evolve
 
 from tests.unit.serve.fakes import FOLLOWER, ME, OTHER
+from tests.unit.serve.records import (
+    note_start,
+    note_stop,
+    was_stop_as_master,
+    was_stop_clean,
+    was_stop_in_sync,
+    was_stop_noted,
+)
 from tests.unit.serve.test_saved import COMPRESSED, HISTORY, OFFSET, REST
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import data_files, server_conf
-from trio_sentinel.serve.data_files import note_stop, saved_data
+from trio_sentinel.serve.data_files import saved_data
 from trio_sentinel.serve.prepare import prepare_files
 from trio_sentinel.serve.restore.steps import Restore
 from trio_sentinel.serve.rules import Standing
@@ -197,19 +205,19 @@ def test_a_backup_that_cannot_be_restored_now_is_never_restored(
 def test_a_stop_is_clean_until_the_next_start_and_while_the_files_are_unchanged(tmp_path: Path) -> None:
     conf = ServerConf(appendonly=True, dump=str(tmp_path / "dump.rdb"), aof_file=str(tmp_path / "a.aof"))
     Path(conf.aof_file).write_bytes(b"writes")
-    data_files.note_stop(conf)
-    assert not data_files.was_stop_clean(conf), "it has crashed"
-    data_files.note_stop(conf, is_clean=True)
-    assert data_files.was_stop_clean(conf)
-    data_files.note_start(conf)
-    assert not data_files.was_stop_clean(conf), "a power failure follows"
-    data_files.note_stop(conf, is_clean=True)
+    note_stop(conf)
+    assert not was_stop_clean(conf), "it has crashed"
+    note_stop(conf, is_clean=True)
+    assert was_stop_clean(conf)
+    note_start(conf)
+    assert not was_stop_clean(conf), "a power failure follows"
+    note_stop(conf, is_clean=True)
     Path(conf.aof_file).write_bytes(b"older")
-    assert not data_files.was_stop_clean(conf)
-    data_files.note_stop(conf, is_clean=True)
+    assert not was_stop_clean(conf)
+    note_stop(conf, is_clean=True)
     shutil.copy2(conf.aof_file, tmp_path / "copy")
     (tmp_path / "copy").replace(conf.aof_file)
-    assert not data_files.was_stop_clean(conf), "a backup was restored"
+    assert not was_stop_clean(conf), "a backup was restored"
 
 
 def test_a_backup_that_cannot_be_read_is_not_called_incomplete(conf: ServerConf, tmp_path: Path) -> None:
@@ -226,7 +234,7 @@ def test_a_dump_is_stale_only_while_the_append_only_file_is_known_to_be_newer(co
     assert not data_files.is_dump_stale(without), "a copy of the directory may have changed the times"
     note_stop(conf)
     assert data_files.is_dump_stale(without) and not data_files.is_dump_stale(evolve(without, saves_dumps=False))
-    data_files.note_start(without)
+    data_files.note_run_without_aof(without)
     assert data_files.is_dump_stale(without), "it has crashed before its first dump"
     Path(conf.dump).write_bytes(dump(-1800))
     assert not data_files.is_dump_stale(without), "the clock was set back"
@@ -274,10 +282,10 @@ def test_a_stop_by_0_2_0_voids_the_record_of_an_earlier_one(conf: ServerConf) ->
 def test_a_crash_is_no_stop_in_sync_and_a_later_write_ends_one(conf: ServerConf) -> None:
     write_aof(conf)
     note_stop(conf, is_in_sync=True, is_master=True)
-    assert not data_files.was_stop_in_sync(conf) and not data_files.was_stop_as_master(conf)
+    assert not was_stop_in_sync(conf) and not was_stop_as_master(conf)
     note_stop(conf, is_clean=True, is_in_sync=True)
     write_aof(conf, b"more writes than before")
-    assert not data_files.was_stop_in_sync(conf)
+    assert not was_stop_in_sync(conf)
 
 
 @pytest.mark.parametrize(("content", "later_ns"), [(b"*3 SET a 2", 10**9), (b"cut", 0)], ids=["same size", "same time"])
@@ -286,10 +294,10 @@ def test_any_change_of_the_file_ends_a_clean_stop(conf: ServerConf, content: byt
     note_stop(conf, is_clean=True, is_master=True)
     path = Path(conf.aof_dir, "appendonly.aof.1.incr.aof")
     written_ns = path.stat().st_mtime_ns
-    assert not data_files.was_stop_clean(evolve(conf, appendonly=False)), "the dump will be loaded"
+    assert not was_stop_clean(evolve(conf, appendonly=False)), "the dump will be loaded"
     path.write_bytes(content)
     os.utime(path, ns=(0, written_ns + later_ns))
-    assert not data_files.was_stop_clean(conf) and not data_files.was_stop_as_master(conf)
+    assert not was_stop_clean(conf) and not was_stop_as_master(conf)
 
 
 def test_no_record_of_the_previous_files_describes_a_backup(conf: ServerConf, tmp_path: Path) -> None:
@@ -300,7 +308,7 @@ def test_no_record_of_the_previous_files_describes_a_backup(conf: ServerConf, tm
         path.touch()
     (tmp_path / "restore.rdb").write_bytes(dump())
     restore(conf)
-    assert not any(path.exists() for path in records) and not data_files.was_stop_noted(conf)
+    assert not any(path.exists() for path in records) and not was_stop_noted(conf)
 
 
 def test_the_record_of_the_last_stop_does_not_vouch_for_a_converted_dump(conf: ServerConf) -> None:
@@ -309,7 +317,7 @@ def test_the_record_of_the_last_stop_does_not_vouch_for_a_converted_dump(conf: S
     note_stop(conf)
     Path(conf.dump).write_bytes(dump(later_s=60))
     data_files.convert_dump(conf)
-    assert not data_files.was_stop_noted(conf)
+    assert not was_stop_noted(conf)
 
 
 def test_a_converted_dump_is_a_writable_copy_with_the_same_owner(conf: ServerConf) -> None:
@@ -355,7 +363,7 @@ def test_a_stop_is_not_clean_if_the_files_cannot_be_examined(conf: ServerConf, m
     write_aof(conf)
     note_stop(conf, is_clean=True)
     monkeypatch.setattr(data_files, "aof_files", Mock(side_effect=OSError))
-    assert not data_files.was_stop_clean(conf)
+    assert not was_stop_clean(conf)
 
 
 def test_a_conversion_that_fails_frees_its_space(conf: ServerConf, tmp_path: Path, monkeypatch) -> None:

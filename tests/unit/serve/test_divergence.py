@@ -8,11 +8,14 @@ from pathlib import Path
 import pytest
 from attrs import evolve
 
+from tests.unit.serve.records import (
+    note_stop,
+)
 from tests.unit.serve.test_aof_tail import WRITE, files
 from tests.unit.serve.test_kept_files import BULK, LOST, REPLICATED, UNRELATED, Server
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.serve import divergence
-from trio_sentinel.serve.data_files import checkpoints_file, log_paths, note_stop
+from trio_sentinel.serve.data_files import checkpoints_file, log_paths
 from trio_sentinel.serve.divergence import Divergence, chunks_from, database_at, divergence_of, next_command
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.serve.server_conf import ServerConf

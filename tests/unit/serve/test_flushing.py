@@ -11,13 +11,16 @@ import trio
 from attrs import evolve
 
 from tests.unit.serve.fake_network import Network, Process
+from tests.unit.serve.records import (
+    note_start,
+)
 from tests.unit.serve.test_aof_tail import WRITE, files
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Flushing
-from trio_sentinel.serve import flushing
+from trio_sentinel.serve import control_files
 from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
-from trio_sentinel.serve.flushing import OFF_PERIOD_S, flushing_note, watch_flushing
+from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing
 from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.server_conf import FLUSHING
 from trio_sentinel.wire import resp
@@ -64,14 +67,14 @@ class Server(Process):
             await watch_flushing(OwnServer(self.conf, Access(), lambda level, text: self.log.append(text), STARTED_S))
 
     def restarts_complete(self) -> bool:
-        return flushing_note(self.conf, STARTED_S).is_file_complete
+        return note_start(self.conf, STARTED_S).flushing.is_file_complete
 
 
 @pytest.fixture
 async def server(tmp_path, nursery, monkeypatch) -> Server:
     server = Server(tmp_path)
     Network(nursery, monkeypatch, {server.conf.here: server})
-    monkeypatch.setattr(flushing, "sync", server.sync)
+    monkeypatch.setattr(control_files, "sync", server.sync)
     return server
 
 
@@ -86,7 +89,7 @@ async def server(tmp_path, nursery, monkeypatch) -> Server:
     ids=str,
 )
 async def test_a_file_becomes_complete_when_it_holds_the_current_data(server, autojump_clock, info, is_complete):
-    assert flushing_note(server.conf, 7) == Flushing(7, is_on=True, is_file_complete=False)
+    assert note_start(server.conf, 7).flushing == Flushing(7, is_on=True, is_file_complete=False)
     server.info |= info
     await server.watch()
     assert server.restarts_complete() is is_complete
@@ -213,5 +216,5 @@ async def test_a_start_without_the_files_ends_the_record(server, autojump_clock,
 async def test_a_start_without_flushing_ends_the_record(server, autojump_clock, appendonly, note):
     await server.watch()
     conf = evolve(server.conf, flushes=False, appendonly=appendonly)
-    assert [flushing_note(conf, 7), flushing_note(conf, 8)] == [note, None]
+    assert [note_start(conf, 7).flushing, note_start(conf, 8).flushing] == [note, None]
     assert not server.restarts_complete()

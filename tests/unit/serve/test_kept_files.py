@@ -13,6 +13,9 @@ import trio
 from attrs import evolve
 
 from tests.unit.serve.fakes import OTHER, FakeSentinels
+from tests.unit.serve.records import (
+    note_stop,
+)
 from tests.unit.serve.test_aof_tail import WRITE, files
 from tests.unit.serve.test_data_files import dump
 from tests.unit.wire.test_replication_stream import stream
@@ -20,7 +23,7 @@ from trio_sentinel.adapters.salvage_dir import Draft, Salvaged, SalvageDirectory
 from trio_sentinel.cli.salvage import salvage
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.serve import checkpoints, divergence
-from trio_sentinel.serve.data_files import data_paths, log_paths, note_stop
+from trio_sentinel.serve.data_files import data_paths, log_paths
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.wire.replication_stream import encoded, first_command
 

@@ -8,6 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.serve.records import (
+    note_start,
+    note_stop,
+    was_stop_noted,
+)
 from tests.unit.serve.test_data_files import dump, prepare, restore
 from tests.unit.serve.test_restore import Killed, fail_at, stopped_master
 from trio_sentinel.serve import data_files
@@ -67,11 +72,11 @@ def test_the_records_of_a_stop_do_not_come_back_after_a_start(tmp_path: Path, mo
     for is_clean in (True, False):
         conf = stopped_master(tmp_path)
         if not is_clean:
-            data_files.note_start(conf)
-            data_files.note_stop(conf)
+            note_start(conf)
+            note_stop(conf)
         disk = Disk(tmp_path, monkeypatch)
-        prepare(conf)
-        assert not disk.unflushed() and not data_files.was_stop_noted(conf)
+        note_start(conf)
+        assert not disk.unflushed() and not was_stop_noted(conf)
 
 
 def test_the_signal_file_does_not_come_back(tmp_path: Path, monkeypatch) -> None:

@@ -15,6 +15,12 @@ import pytest
 from attrs import evolve
 
 from tests.unit.serve.fakes import ME, OTHER
+from tests.unit.serve.records import (
+    note_start,
+    note_stop,
+    was_stop_as_master,
+    was_stop_clean,
+)
 from tests.unit.serve.test_data_files import EMPTY, PAUSED, dump, prepare, restore, write_aof
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.servers.data.restores import NotRestored
@@ -37,7 +43,7 @@ def stopped_master(directory: Path, appendonly: str = "yes") -> ServerConf:
     conf = conf_in(directory, appendonly)
     write_aof(conf)
     Path(conf.dump).write_bytes(EMPTY)
-    data_files.note_stop(conf, is_clean=True, is_master=True)
+    note_stop(conf, is_clean=True, is_master=True)
     (directory / "restore.rdb").write_bytes(BACKUP)
     return conf
 
@@ -98,9 +104,9 @@ def test_a_failure_at_any_step_leaves_all_previous_data_or_the_whole_backup(
 def test_only_a_rejected_backup_leaves_the_stop_clean(tmp_path: Path) -> None:
     conf = stopped_master(tmp_path)
     assert restore(conf, problem="Wrong RDB checksum") is NotRestored.UNLOADABLE
-    assert data_files.was_stop_as_master(conf)
+    assert was_stop_as_master(conf)
     (tmp_path / "restore.rdb.ignored").rename(tmp_path / "restore.rdb")
-    assert restore(conf) is None and not data_files.was_stop_clean(conf)
+    assert restore(conf) is None and not was_stop_clean(conf)
 
 
 def test_nothing_is_restored_if_the_pause_ends_during_the_check(tmp_path: Path) -> None:
@@ -118,10 +124,10 @@ def test_repeating_it_overwrites_no_earlier_data(tmp_path: Path, standing: Stand
 
 
 def test_a_later_process_ends_the_record_of_a_stop_as_master(tmp_path: Path) -> None:
-    data_files.note_start(conf := stopped_master(tmp_path))
-    assert not data_files.was_stop_as_master(conf)
-    data_files.note_stop(conf, is_clean=True)
-    assert not data_files.was_stop_as_master(conf)
+    note_start(conf := stopped_master(tmp_path))
+    assert not was_stop_as_master(conf)
+    note_stop(conf, is_clean=True)
+    assert not was_stop_as_master(conf)
 
 
 def test_a_durable_master_continues_only_if_no_election_can_have_replaced_it() -> None:

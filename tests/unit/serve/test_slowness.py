@@ -21,7 +21,6 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.start import settings_of
-from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.serve import aof_tail, divergence, salvage
 from trio_sentinel.serve.handover import hand_over
@@ -199,7 +198,7 @@ async def test_the_position_is_read_from_a_slow_disk(
     monkeypatch.setattr(aof_tail, "incremental_paths", lambda conf: disk.block() or paths(conf))
 
     async def read() -> None:
-        assert Title(position=await aof_tail.position_note(conf)).render().split()[0] == "position=3:100+0"
+        assert (await aof_tail.read_tail_in_time(conf)).marker == FIRST
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read)

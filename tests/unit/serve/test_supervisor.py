@@ -16,6 +16,10 @@ from attrs import evolve
 
 from tests.unit.serve.deployment import ACCESS, DETACHED, LINKED, SENTINEL_ACCESS, Deployment, override
 from tests.unit.serve.fakes import ME, OTHER
+from tests.unit.serve.records import (
+    was_stop_as_master,
+    was_stop_in_sync,
+)
 from tests.unit.serve.test_aof_tail import FIRST, WRITE, files, marked
 from tests.unit.serve.test_data_files import dump
 from trio_sentinel.adapters.salvage_dir import salvages_in
@@ -306,7 +310,7 @@ async def test_only_a_complete_shutdown_is_reported_as_clean(
     else:
         process.exit(code)
     assert await replica.status() == (137 if code < 0 else code)
-    assert not data_files.was_stop_in_sync(replica.conf) and not data_files.was_stop_as_master(replica.conf)
+    assert not was_stop_in_sync(replica.conf) and not was_stop_as_master(replica.conf)
     title = (await replica.start()).title
     assert title.position.is_whole and (title.clean_start_s is not None) is is_clean
 
@@ -326,8 +330,8 @@ async def test_a_stop_records_whether_the_replica_was_in_sync(replica: Host, lin
     replica.deployment.server.info |= LINKED | {"master_link_status": link}
     await replica.start()
     await replica.stop()
-    assert data_files.was_stop_in_sync(replica.conf) is (link == "up")
-    assert not data_files.was_stop_as_master(replica.conf)
+    assert was_stop_in_sync(replica.conf) is (link == "up")
+    assert not was_stop_as_master(replica.conf)
 
 
 async def test_a_flushed_file_is_complete_after_a_power_failure(

@@ -1,0 +1,158 @@
+"""What `serve` claims about the append-only files of its server, and how a start, a check and an exit change that.
+
+Pure: ``control_files.py`` stores the records, each in a file ``appendonly.aof.SUFFIX``, and the simulator keeps them in
+memory. A claim that is missing makes the sentinels wait or warn. A false one can lose writes.
+
+| suffix | claim | made | void |
+|---|---|---|---|
+| ``stopped`` | `serve` saw the last exit, so it was no power failure | at each exit | at the next start |
+| ``cut`` | a power failure may have cut the file here | at a start without ``stopped`` | once the file ends elsewhere |
+| ``clean`` | the files have all that was in memory | at a clean shutdown | at the next start, or if a file changes |
+| ``in-sync`` | it was a replica with a link then | with ``clean`` | if a file changes |
+| ``as-master`` | it was a master then | with ``clean`` | with ``clean`` |
+| ``flushed`` | the files have every acknowledged write | by `checked` | without flushing, or with a new `identity` |
+
+A start turns them into notes in the server's title:
+
+| note | the files that this process has loaded | from |
+|---|---|---|
+| ``position=...,whole`` | were not cut by a power failure | ``stopped``, ``cut`` |
+| ``stopped=clean`` | are those of a clean shutdown, and whole | ``clean`` |
+| ``flushes=...,complete=1`` | have every write that the server has ever acknowledged | ``flushed`` |
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.values import FileEnd, Flushing, Marker
+
+
+class Control(NamedTuple):
+    """The records of the table above. None stands for an absent one."""
+
+    saw_exit: bool = False
+    cut: bytes | None = None
+    clean: bytes | None = None
+    in_sync: bytes | None = None
+    as_master: bytes | None = None
+    """This and the two before are a `Files.fingerprint`."""
+    flushed: bytes | None = None
+    """A `Files.identity`."""
+
+
+class Files(NamedTuple):
+    """One look at the append-only files. None stands for what could not be examined."""
+
+    is_enabled: bool = True
+    """``appendonly``"""
+    has_data: bool = False
+    """Whether the server loads them, and not a dump or nothing."""
+    fingerprint: bytes | None = None
+    """Changes if a file is written, or replaced by a copy."""
+    identity: bytes | None = None
+    """Changes if their directory is replaced by a copy, and while a full resynchronisation is not stored."""
+
+
+class Running(NamedTuple):
+    """What a running server reports."""
+
+    flushes: bool
+    """Whether it flushes each write before it acknowledges it."""
+    is_current: bool = False
+    """Whether it is a master, or has a link to one."""
+    is_settled: bool = False
+    """Whether it appends to its files, and neither loads nor rewrites them."""
+    owes_rewrite: bool = False
+    """Whether a rewrite has failed or has to wait."""
+
+
+class Exit(NamedTuple):
+    """How a server has ended."""
+
+    is_clean: bool = False
+    """Whether it has shut down, with all its data on the disk."""
+    is_in_sync: bool = False
+    """Whether it was a replica with a link to its master."""
+    is_master: bool = False
+
+
+def starting(
+    control: Control,
+    files: Files,
+    end: FileEnd | None,
+    *,
+    carried: Marker | None = None,
+    flushes: bool = False,
+    is_restored: bool = False,
+    now_s: int,
+) -> tuple[Control, Title]:
+    """The records to save before a server starts, and the notes for its title. `end` is None if the files were not
+    counted. A clean shutdown does not make a file complete, because it may have been incomplete before."""
+    position, cut = None, control.cut
+    if end is not None:
+        # A cut outlasts clean exits, until the server has written or replicated again.
+        place = Title(position=FileEnd(end.marker, end.tail_bytes)).render().strip().encode()
+        cut = cut if control.saw_exit else place
+        position = end._replace(is_whole=place != cut, noted_at_s=now_s)
+    elif files.is_enabled and not files.has_data:  # so the sentinels know from the first day that it will be counted
+        position = FileEnd(None, 0, replicated_bytes=0)
+    is_complete = files.is_enabled and _matches(control.flushed, files.identity)
+    notes = Title(
+        position=position,
+        carried=carried if position is not None and position.marker is None else None,
+        flushing=Flushing(now_s, flushes, is_complete) if flushes or is_complete else None,
+        restored_start_s=now_s if is_restored else None,
+    )
+    after = control._replace(
+        saw_exit=control.saw_exit and not files.is_enabled,  # ``data_files.py`` needs it while appendonly is off
+        cut=cut,
+        clean=None,
+        # Also void without the directory: a new one may get the same inode number.
+        flushed=control.flushed if flushes and is_complete else None,
+    )
+    # A server can be stopped cleanly while it loads a backup.
+    return after, notes.with_clean_start(now_s) if is_clean(control, files) and not is_restored else notes
+
+
+def checked(control: Control, files: Files, server: Running) -> Control:
+    """The records while the server runs. `server` must be newer than `files`, so that it shows any rewrite in them.
+
+    A file that was cut stays incomplete until its server has copied a master, or has become one. A rewrite that has
+    failed or has to wait leaves no trace in the `identity`."""
+    if not server.flushes or server.owes_rewrite or control.flushed not in (None, files.identity):
+        return control._replace(flushed=None)
+    return control._replace(flushed=files.identity) if server.is_current and server.is_settled else control
+
+
+def exited(control: Control, files: Files, how: Exit) -> Control:
+    """The records after `serve` has seen its server exit."""
+    if not files.is_enabled:
+        return control
+    left = files.fingerprint if how.is_clean else None
+    return control._replace(
+        saw_exit=True,
+        clean=left,
+        in_sync=left if how.is_clean and how.is_in_sync else control.in_sync,
+        as_master=left if how.is_master else None,
+    )
+
+
+def is_clean(control: Control, files: Files) -> bool:
+    """Whether the files are as a clean shutdown left them."""
+    return files.has_data and _matches(control.clean, files.fingerprint)
+
+
+def was_in_sync(control: Control, files: Files) -> bool:
+    """Whether the files are as a replica left them that was in sync."""
+    return _matches(control.in_sync, files.fingerprint)
+
+
+def was_master(control: Control, files: Files) -> bool:
+    """Whether the last process was a master, and left all its data in the files."""
+    return is_clean(control, files) and control.as_master == control.clean
+
+
+def _matches(record: bytes | None, found: bytes | None) -> bool:
+    return record is not None and record == found
