@@ -12,17 +12,17 @@ evicts keys itself, so ``doctor`` warns about those.
 from __future__ import annotations
 
 import os
-import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import BinaryIO, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import trio
 
 from trio_sentinel.model.values import FileEnd, Position
+from trio_sentinel.serve.aof_commands import Damaged, Truncated, read_command
 from trio_sentinel.serve.data_files import incremental_paths
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
@@ -32,8 +32,6 @@ TIMEOUT_S: Final = 5.0
 """After this much CPU time, the server starts without a count. Waiting for the disk is free, because the server is
 about to read the same bytes."""
 CHUNK_BYTES: Final = 1024 * 1024
-MAX_WORD: Final = 256
-"""Longer arguments are skipped, and longer lines are damage."""
 MAX_UNMARKED_BYTES: Final = 1024 * 1024
 """The count after the base file stops here. It is only a lower bound, and most such files never had a marker."""
 MAX_CANDIDATES: Final = 8
@@ -41,7 +39,6 @@ MAX_CANDIDATES: Final = 8
 STORED_READS: Final = frozenset({b"PFCOUNT"})
 """Reads that cache their result in the key. The server that answers one appends it to its file, even a replica."""
 _SET_MARKER: Final = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(marker.KEY), marker.KEY.encode())
-_CUT_LENGTH: Final = re.compile(rb"[0-9]{0,18}\r?")
 
 
 class Tail(NamedTuple):
@@ -58,14 +55,6 @@ class Tail(NamedTuple):
     def end(self) -> FileEnd:
         """As a note, which claims nothing more."""
         return FileEnd(self.marker, self.size, replicated_bytes=self.replicated)
-
-
-class _Damaged(Exception):
-    """These bytes are not what a server writes."""
-
-
-class _Truncated(Exception):
-    """The file ends inside a command."""
 
 
 async def read_tail_in_time(conf: ServerConf, paths: Sequence[Path] = ()) -> Tail | None:
@@ -88,10 +77,10 @@ def read_tail(
     conf: ServerConf, checkpoint: Callable[[], None] = lambda: None, paths: Sequence[Path] = ()
 ) -> Tail | None:
     """None on any doubt. `checkpoint` may raise to end the work. `paths` replace the incremental files."""
-    with suppress(OSError, _Damaged):
+    with suppress(OSError, Damaged):
         paths, index = paths or incremental_paths(conf), None
         for index, start in islice(_candidates(paths, checkpoint), MAX_CANDIDATES):
-            with suppress(_Damaged):
+            with suppress(Damaged):
                 return _count(paths[index:], start, checkpoint)
         if paths and index is None:
             return _count(paths, None, checkpoint)
@@ -113,7 +102,7 @@ def _candidates(paths: Sequence[Path], checkpoint: Callable[[], None]) -> Iterat
 
 
 def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[], None]) -> Tail | None:
-    """Parse from a marker, which is always written in a transaction, or else from the start. Raises _Damaged, also if
+    """Parse from a marker, which is always written in a transaction, or else from the start. Raises Damaged, also if
     the marker has no EXEC."""
     position: Position | None = None
     total, replicated, in_transaction, start = 0, 0, marker_at is not None, marker_at or 0
@@ -124,7 +113,7 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
             name = words[0].upper()
             if name in (b"MULTI", b"EXEC"):
                 if in_transaction == (name == b"MULTI"):
-                    raise _Damaged
+                    raise Damaged
                 in_transaction = not in_transaction
             elif is_marker_command(words):
                 if name == b"SET":  # eviction deletes only the key, and the count goes on
@@ -137,10 +126,10 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
                 if marker_at is None and total >= MAX_UNMARKED_BYTES:
                     return applied
         if in_transaction and not is_last:
-            raise _Damaged
+            raise Damaged
         start = 0
     if applied is None:
-        raise _Damaged
+        raise Damaged
     return None if applied.marker is None and marker_at is not None else applied
 
 
@@ -152,50 +141,19 @@ def _is_replicated(name: bytes) -> bool:
 def _commands(
     path: Path, start: int, checkpoint: Callable[[], None], *, may_be_cut: bool
 ) -> Iterator[tuple[Words, int]]:
-    """The first words and the size of each complete command. Raises _Damaged."""
+    """The first words and the size of each complete command. Raises Damaged."""
     with path.open("rb") as file:
         end = file.seek(0, os.SEEK_END)
         at = check_at = file.seek(start)
         try:
-            while line := file.readline(MAX_WORD):
+            while at < end:
                 if at >= check_at:
                     checkpoint()
                     check_at = at + CHUNK_BYTES
-                if line.startswith(b"#") and (line.endswith(b"\n") or at + len(line) == end):  # an annotation
-                    at += len(line)
-                    continue
-                words, after = _arguments(file, _length(line, b"*"), at + len(line), end)
-                yield words, after - at
+                words, after = read_command(file, at, end)
+                if words:
+                    yield words, after - at
                 at = after
-        except _Truncated:
+        except Truncated:
             if not may_be_cut:
-                raise _Damaged from None
-
-
-def _arguments(file: BinaryIO, count: int, at: int, end: int) -> tuple[Words, int]:
-    """Up to four words of the command whose arguments begin at `at`, and where it ends. Long words are left empty."""
-    words: list[bytes] = []
-    for _ in range(count):
-        line = file.readline(MAX_WORD)
-        length = _length(line, b"$")
-        at += len(line) + length + 2
-        if at > end:
-            raise _Truncated
-        if length > MAX_WORD:
-            file.seek(at - 2)
-            length = 0
-        word = file.read(length + 2)
-        if word[length:] != b"\r\n":
-            raise _Damaged
-        if len(words) < 4:
-            words.append(word[:length])
-    if not words:
-        raise _Damaged
-    return tuple(words), at
-
-
-def _length(line: bytes, kind: bytes) -> int:
-    digits = line[1:-2]
-    if line[:1] == kind and line[-2:] == b"\r\n" and digits.isdigit():
-        return int(digits)
-    raise _Truncated if not line or (line[:1] == kind and _CUT_LENGTH.fullmatch(line, 1)) else _Damaged
+                raise Damaged from None

@@ -116,6 +116,11 @@ def starting(
     return after, notes.with_clean_start(now_s) if is_clean(control, files) and not is_restored else notes
 
 
+def damaged(control: Control) -> Control:
+    """The records once the files themselves show that they are not what their server had (``torn_tail.py``)."""
+    return control._replace(saw_exit=False, clean=None, flushed=None)
+
+
 def checked(control: Control, files: Files, server: Running) -> Control:
     """The records while the server runs. `server` must be newer than `files`, so that it shows any rewrite in them.
 

@@ -99,6 +99,8 @@ class ServerConf:
     appendonly: bool = False
     flushes: bool = False
     """Whether it has the settings of `FLUSHING`."""
+    loads_truncated: bool = True
+    """False if the operator wants to decide about an append-only file that ends inside a write."""
     saves_dumps: bool = True
     """False with ``save ""``."""
     skips_last_dump: bool = False
@@ -168,6 +170,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         dump=path(values.get("dbfilename", "dump.rdb")),
         appendonly=is_on("appendonly"),
         flushes=all(flushing.get(name, its).lower() == its for name, its in FLUSHING.items()),
+        loads_truncated=values.get("aof-load-truncated", "").lower() != "no",
         saves_dumps=values.get("save") != "",
         skips_last_dump="nosave" in values.get("shutdown-on-sigterm", "").lower().split(),
         aof_dir=path(values.get("appenddirname", "appendonlydir")),

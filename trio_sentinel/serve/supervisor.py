@@ -59,6 +59,7 @@ from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinel
 from trio_sentinel.serve.server_conf import ServerConf, arguments, with_master, with_options
 from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
+from trio_sentinel.serve.torn_tail import cut_torn_tail
 from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -212,6 +213,7 @@ class Supervisor:
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)
+        await cut_torn_tail(conf, self._log, copies_master=master is not None and not detach_address.is_mark(master))
         remove_duplicates(plan.words, self._log)
         return master
 

@@ -117,6 +117,21 @@ def test_a_stop_is_clean_only_if_the_server_was_writing_its_file(
     assert (",whole" in title, "stopped=clean" in title) == (True, is_appending)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("zeros", [0, 4096])
+def test_half_a_transaction_is_not_applied_at_any_later_start(lab: Lab, flavour: Flavour, zeros: int) -> None:
+    server = served_replica(lab, flavour)
+    server.kill()
+    (path,) = server.conf_path.parent.glob("appendonlydir/*.incr.aof")
+    path.write_bytes(path.read_bytes() + stream("MULTI,SELECT 0,DEL a,RPUSH a 1 2 3")[:-5] + bytes(zeros))
+    server.spawn()
+    lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+    server.ask("REPLICAOF", "NO", "ONE")
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "8")
+    title_after_restart(lab, server)
+    assert server.ask("GET", "a") == "1"
+
+
 def test_a_later_process_writes_a_higher_marker_at_a_lower_offset(lab: Lab, flavour: Flavour) -> None:
     (server,) = served_servers(lab, "appendonly yes", "appendfsync always", count=1, flavour=flavour)
     server.spawn()

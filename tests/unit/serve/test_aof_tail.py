@@ -14,7 +14,7 @@ from tests.unit.serve.records import (
 )
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.values import Position
-from trio_sentinel.serve import aof_tail, data_files
+from trio_sentinel.serve import aof_commands, aof_tail, data_files
 from trio_sentinel.serve.aof_tail import Tail, read_tail
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.marker import KEY
@@ -83,7 +83,7 @@ def test_a_marker_inside_a_value_is_a_client_write(tmp_path: Path, rest: bytes) 
         [b"*0\r\n"],
         [b"\0"],
         [b"*x"],
-        [b"#TS" + bytes(aof_tail.MAX_WORD - 3) + WRITE],
+        [b"#TS" + bytes(aof_commands.MAX_WORD - 3) + WRITE],
         [WRITE.replace(b"*", b"$")],
         [WRITE.replace(b"\r", b"\0", 1)],
         [b"*1\r\n$-1\r\n"],

@@ -325,6 +325,25 @@ async def test_after_a_power_failure_even_a_clean_stop_does_not_vouch_for_the_fi
         assert not title.position.is_whole and title.clean_start_s is None
 
 
+@pytest.mark.parametrize("master", [ME, OTHER])
+@pytest.mark.parametrize("whole", [WRITE, marked(FIRST)])
+async def test_no_server_loads_half_a_transaction(host: Host, master: Address, whole: bytes, autojump_clock) -> None:
+    host.deployment.report(master=master)
+    host.write(whole + marked(FIRST)[:-1])
+    assert await host.start() is not None
+    assert data_files.incremental_paths(host.conf)[-1].read_bytes() == whole
+
+
+async def test_a_file_that_ended_with_zeros_is_not_whole_although_its_server_has_exited(
+    replica: Host, autojump_clock
+) -> None:
+    await replica.start()
+    await replica.stop()
+    replica.write(marked(FIRST) + WRITE + WRITE + bytes(9))
+    title = (await replica.start()).title
+    assert (title.position.tail_bytes, title.position.is_whole) == (2 * len(WRITE), False)
+
+
 @pytest.mark.parametrize("link", ["up", "down"])
 async def test_a_stop_records_whether_the_replica_was_in_sync(replica: Host, link: str, autojump_clock) -> None:
     replica.deployment.server.info |= LINKED | {"master_link_status": link}
