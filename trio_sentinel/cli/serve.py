@@ -26,6 +26,7 @@ from trio_sentinel.serve.machine import read_files
 from trio_sentinel.serve.readiness import Readiness
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.supervisor import Plan, Supervisor
+from trio_sentinel.serve.timing import FAILOVER_TIMEOUT_S, HANDOVER_TIMEOUT_S
 
 SENTINELS_VARIABLE: Final = "TRIO_SENTINEL_SENTINELS"
 COUNT_VARIABLE: Final = "TRIO_SENTINEL_SENTINEL_COUNT"
@@ -68,14 +69,14 @@ def make_parser() -> access.Parser:
         "--handover-timeout",
         metavar="S",
         type=access.seconds,
-        default=20.0,
+        default=HANDOVER_TIMEOUT_S,
         help="stop after this time even if no replica has taken over (default: 20)",
     )
     parser.add_argument(
         "--failover-timeout",
         metavar="S",
         type=access.seconds,
-        default=60.0,
+        default=FAILOVER_TIMEOUT_S,
         help="how long a restarted master waits for a replica that may have newer data to replace it (default: 60)",
     )
     parser.add_argument(

@@ -17,6 +17,7 @@ from trio_sentinel.serve.rules import Standing, can_take_over
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import blocked_by_pause
+from trio_sentinel.serve.timing import SWITCH_S
 from trio_sentinel.wire.fields import number
 
 ANSWER_S: Final = 2.0
@@ -25,8 +26,6 @@ UNAVAILABLE: Final = ("err unknown", "err wrong number", "err syntax", "noperm",
 """These errors mean that the sentinels cannot use this method. Any other one objects to the switchover itself."""
 AGAIN_S: Final = 0.3
 """The time between two attempts."""
-SWITCH_S: Final = 10.0
-"""The time limit of the first attempt. It doubles after each attempt that has used it up."""
 CAUGHT_UP_S: Final = 1.0
 """How long paused writers wait, at most, for replicas to catch up."""
 ACKNOWLEDGED_S: Final = 0.01

@@ -14,11 +14,8 @@ from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.timing import REPLICA_POLL_S, SENTINEL_POLL_S
 
-AGAIN_S: Final = 1.0
-"""The interval between two checks of the replicas while one of them should take over."""
-POLL_S: Final = 0.25
-"""The interval between two polls of the sentinels while they have no majority."""
 PATIENCE_S: Final = 2.0
 """If no sentinel answers for this long, the reason is logged ..."""
 TELL_S: Final = 30.0
@@ -75,7 +72,7 @@ async def find_master(
                 # If it has failed after all, the sentinels notice the dead master by themselves.
                 is_requested = await _request_failover(sentinels, log) == LATE
         if told.named == named:
-            with trio.move_on_after(POLL_S if isinstance(step, AwaitMajority) else AGAIN_S):
+            with trio.move_on_after(SENTINEL_POLL_S if isinstance(step, AwaitMajority) else REPLICA_POLL_S):
                 await sentinels.changed(told)
 
 
@@ -145,7 +142,7 @@ async def wait_standing(
             told = sentinels.told
             if (standing := await sentinels.standing(thorough=thorough)) is not None and standing.address == named:
                 return standing
-            with trio.move_on_after(AGAIN_S):
+            with trio.move_on_after(REPLICA_POLL_S):
                 await sentinels.changed(told)
         if trio.current_time() >= tell_at:
             problems = await sentinels.problems()

@@ -18,18 +18,17 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.checkpoints import is_writing_first_file
-from trio_sentinel.serve.handover import AGAIN_S, ANSWER_S, SWITCH_S, hand_over
+from trio_sentinel.serve.handover import AGAIN_S, ANSWER_S, hand_over
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import relief_awaited
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.timing import SWITCH_S, TOGETHER_S
 from trio_sentinel.wire.fields import Fields
 from trio_sentinel.wire.replies import ErrorText
 
-TOGETHER_S: Final = 1.0
-"""A replica stays this long, in case its master is stopping too ..."""
 LINGER_S: Final = 8.0
-"""... and up to this long while no sentinel answers, because the master then needs longer to give up."""
+"""A replica stays up to this long while no sentinel answers, because the master then needs longer to give up."""
 INSIST_S: Final = 5.0
 """A server that goes on running gets SIGTERM again after this time, while a master's writes are still paused."""
 

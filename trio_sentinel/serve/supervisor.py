@@ -59,6 +59,7 @@ from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinel
 from trio_sentinel.serve.server_conf import ServerConf, arguments, with_master, with_options
 from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
+from trio_sentinel.serve.timing import REPLACED_S
 from trio_sentinel.serve.torn_tail import cut_torn_tail
 from trio_sentinel.wire.replies import ErrorText
 
@@ -66,9 +67,6 @@ STOPS: Final = (signal.SIGTERM, signal.SIGINT)
 PASSED_ON: Final = (signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
 CORRECT_S: Final = 10.0
 """A master is compared with what the sentinels say for this long after its start. Then they correct it themselves."""
-REPLACED_S: Final = 3.0
-"""After the end of its server, this process asks the sentinels to replace it for this long. The next start
-continues that."""
 REFUSED: Final = 1
 """The status of a server that cannot start."""
 AGAIN_S: Final = 0.2

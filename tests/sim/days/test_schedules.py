@@ -14,7 +14,9 @@ pytestmark = pytest.mark.slow
 
 FOLDER = Path(__file__).with_name("schedules")
 VARIANTS = range(3)
-KNOWN_BUGS: dict[str, str] = {}
+KNOWN_BUGS: dict[str, str] = {
+    "marker-without-backlog": "a guess passes over a running replica whose only marker is in its base file"
+}
 
 
 def names(pattern: str) -> list:

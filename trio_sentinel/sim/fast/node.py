@@ -13,6 +13,7 @@ from typing import ClassVar
 
 from attrs import Factory, define, evolve, field, frozen
 
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.values import Address, Applied, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.hardware import INSTANT, MANIFEST_FSYNCS, REPLACE_FSYNCS, Hardware
@@ -21,6 +22,7 @@ from trio_sentinel.sim.fast.main_thread import MainThread
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence, Rewrite
 from trio_sentinel.sim.fast.replication import Feed, Progress, ReplicationData, Start
+from trio_sentinel.sim.fast.side_files import SideFiles
 from trio_sentinel.sim.fast.stream import MARKER_BYTES, PING_BYTES, WRITE_BYTES, Stream
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.meter.truth import Change, metered
@@ -148,15 +150,11 @@ class Node:
     expired_keys: int = 0
     tail_is_counted: bool = False
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
-    note: Marker | None = None
-    """What ``serve`` has found out about the file that this process has started with."""
-    carried: Marker | None = None
-    started_flushed: bool = False
-    """More of what ``serve`` has found out (``serve/rewrites.py``, ``serve/flushing.py``)."""
-    _is_file_outdated: bool = False
+    is_bypassed: bool = False
+    """Whether this process was started without ``serve`` all the same."""
+    side_files: SideFiles = Factory(SideFiles)
+    _notes: Title | None = None
     _current_at_ms: int = 0
-    _saw_exit: bool = False
-    _cut_at: Marker | None = None
     _load: Load | None = None
     _rewrite: Rewrite = Factory(Rewrite)
     _first_rewrite: Rewrite | None = None
@@ -180,6 +178,19 @@ class Node:
     def responds(self) -> bool:
         """Whether it runs, and does not wait for its disk."""
         return self.runs and not self.thread.is_blocked
+
+    @property
+    def is_served(self) -> bool:
+        """Whether ``serve`` has started its last process."""
+        return self.tail_is_counted and not self.is_bypassed
+
+    @property
+    def notes(self) -> Title:
+        """What ``serve`` has put into its title at its last start. The first start had no files, and takes its settings
+        from the present, because a deployment is set up after its servers are made."""
+        if self._notes is not None or not self.is_served:
+            return self._notes or Title()
+        return SideFiles().start(evolve(self.disk, file=None), self.started_at_ms // 1000, is_master=False)
 
     @property
     def is_stopping(self) -> bool:
@@ -607,7 +618,7 @@ class Node:
 
     def _begin_first_rewrite(self) -> None:
         """Valkey 9.1 needs no child process: the copy becomes the base of the file."""
-        self._first_rewrite, self._is_file_outdated = self._rewrite, True
+        self._first_rewrite, self.side_files.resync_file_ms = self._rewrite, self.world.now_ms
         length_ms = 0 if self.valkey else self._hardware_for(self.data).aof_rewrite_ms
         self._rewritten_at_ms = self.world.now_ms + length_ms
         if length_ms:
@@ -617,7 +628,7 @@ class Node:
 
     def _end_first_rewrite(self, rewrite: Rewrite) -> None:
         if rewrite is self._first_rewrite:
-            self._first_rewrite, self._is_file_outdated = None, False
+            self._first_rewrite = self.side_files.resync_file_ms = None
             self.save()
             self.thread.block(MANIFEST_FSYNCS * self.hardware.fsync_ms)
 
@@ -660,12 +671,23 @@ class Node:
         return Copy(self.master, self._dump())
 
     @metered(Change.RESTORE)
-    def put_back(self, copy: Copy) -> None:
-        """Replace the data file and the configuration of a server that does not run by those of a backup."""
+    def put_back(self, copy: Copy, *, in_place: bool = False) -> None:
+        """Replace the data file and the configuration of a server that does not run by those of a backup. `in_place`:
+        the files are copied into the existing directory."""
         self.configured_master = copy.master
         self.disk.put(copy.dump)
-        self._is_file_outdated = True
+        if not in_place:
+            self.side_files.replace_directory()
         self._earlier.clear()
+
+    def delete_files(self) -> None:
+        """Those with its data."""
+        self.disk.file = None
+        self.side_files.replace_directory()
+
+    def _check_files(self) -> None:
+        if self.is_served:
+            self.side_files.check(self.disk, is_current=self.master is None or self.link_up, is_settled=self._can_save)
 
     def _begin_load(self, length_ms: int, reported: Stream, *, at_start: bool) -> None:
         self.condition, self._load = Condition.LOADING, Load(at_start, self.world.now_ms, length_ms, reported)
@@ -694,8 +716,7 @@ class Node:
         self.world.after(CRON_MS, self.cron, life)
         if not self.responds:
             return
-        if self._can_save and (self.master is None or self.link_up):
-            self._is_file_outdated = False
+        self._check_files()
         if self.disk.is_due(self.world.now_ms):
             self._save_in_background()
         if self.master is not None:
@@ -708,10 +729,15 @@ class Node:
     @metered(Change.STOP)
     def kill(self, *, with_host: bool = False) -> None:
         """SIGKILL, or a power failure of the host."""
+        if self.up and self.life == 1 and self.world.now_ms - self.started_at_ms <= CRON_MS:
+            self._check_files()  # a run begins with servers that have been up for a while
         if self.up and self.disk.survives(power_failure=with_host):
             self.save()
         self._current_at_ms = self.current_at_ms
-        self._saw_exit = not with_host if self.up else self._saw_exit
+        if self.up and self.is_served:
+            self._notes = self.notes
+            if not with_host:
+                self.side_files.note_exit(self.disk)
         self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
         self.touched_at_ms, self._first_rewrite = self.world.now_ms, None
         self.thread.end()
@@ -757,11 +783,10 @@ class Node:
         """Start again with the role in its configuration file and the data in its data file. `empty`: that file is
         lost. `unsaved`: the file was saved that many writes before the end, or fewer if the process had no more.
         It loads for `loading_ms`, or for as long as its `hardware` needs if that is longer."""
-        self._is_file_outdated |= empty or unsaved > 0
-        self.started_flushed = self.disk.flushes and not self._is_file_outdated
         if empty:
-            self.disk.file = None
+            self.delete_files()
         elif unsaved:
+            self.side_files.replace_directory()
             older = next((dump for dump in self._earlier if dump.data.offset >= self.offset - unsaved), None)
             if older is not None:
                 self.disk.put(older)
@@ -788,16 +813,9 @@ class Node:
     def _read_file(self) -> None:
         file, self.stream = self.disk.file, self._new_stream()
         self._earlier.clear()
-        self.note = None
-        is_counted = self.tail_is_counted and self.disk.mode is Persistence.AOF
-        if is_counted and file is not None and file.data.marker is not None:
-            counted_from = max(file.data.marked_at, file.rewrite.data.offset)
-            tail_bytes = (file.data.offset - counted_from) * WRITE_BYTES
-            found = Marker(file.data.marker, tail_bytes, is_rewritten=counted_from > file.data.marked_at)
-            self._cut_at = self._cut_at if self._saw_exit else found
-            self.note = found._replace(is_whole=found != self._cut_at)
+        if self.is_served:
+            self._notes = self.side_files.start(self.disk, self.started_at_ms // 1000, is_master=self.master is None)
         self._rewrite = Rewrite() if file is None else file.rewrite
-        self.carried = self._rewrite.carried if self.note is not None and self.note.is_rewritten else None
         self.loaded_keys = self.expired_at_load = self.expired_keys = self._unsaved_changes = 0
         if file is None:
             self.data = Dataset.empty(self._new_branch())

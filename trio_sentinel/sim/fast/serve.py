@@ -15,6 +15,7 @@ from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
+from trio_sentinel.serve import timing
 from trio_sentinel.serve.rules import (
     AwaitMajority,
     AwaitReplica,
@@ -30,19 +31,14 @@ from trio_sentinel.serve.rules import (
 )
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
-from trio_sentinel.sim.fast.node import Copy
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
 LAUNCH_MS: Final = 300
 """How long ``serve`` needs before its first request."""
-POLL_MS, AGAIN_MS = 250, 1000
-"""The interval between two steps while it waits for the sentinels, and for a replica."""
-FAILOVER_TIMEOUT_S: Final = 60.0
-REPLACED_MS: Final = 3000
-"""How long it requests a failover after its server has crashed."""
-HANDOVER_MS, SWITCH_MS, TOGETHER_MS = 20_000, 10_000, 1000
-"""The time limits of a whole stop and of one switchover, and how long a replica stays in case its master stops too."""
+POLL_MS, AGAIN_MS = int(1000 * timing.SENTINEL_POLL_S), int(1000 * timing.REPLICA_POLL_S)
+REPLACED_MS, HANDOVER_MS = int(1000 * timing.REPLACED_S), int(1000 * timing.HANDOVER_TIMEOUT_S)
+SWITCH_MS, TOGETHER_MS = int(1000 * timing.SWITCH_S), int(1000 * timing.TOGETHER_S)
 CATCH_UP_MS: Final = 20
 """The time between the pause of a master's writes and its exit."""
 DRAIN_MS: Final = 3_600_000
@@ -60,8 +56,6 @@ class ServedServer(FakeServer):
     _turn: int = 0
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
-    _is_clean: bool = False
-    """Whether its file is as a shutdown left it."""
 
     # ------------------------------------------------------------ start
 
@@ -73,13 +67,19 @@ class ServedServer(FakeServer):
         self.is_waiting = self.host_up = True
 
         def start() -> None:
-            self.started_clean = self._is_clean and not (empty or unsaved) and self.disk.mode is Persistence.AOF
-            self._is_clean = False
+            self.is_bypassed = False
             FakeServer.restart(self, run_id, loading_ms=loading_ms, unsaved=unsaved)
 
         if empty:
-            self.disk.file = None
+            self.delete_files()
         self._later(LAUNCH_MS, lambda: self._try_to_start(start))
+
+    def restart_without_serve(self, run_id: str) -> None:
+        """An operator starts the server by hand. CONFIG REWRITE has saved its role, and the notes of its last start."""
+        assert not self.up
+        self._next_turn()
+        self.is_waiting, self.is_bypassed = False, True
+        FakeServer.restart(self, run_id)
 
     def _try_to_start(self, start: Callable[[], None]) -> None:
         step = self._step(starting=True)
@@ -130,7 +130,7 @@ class ServedServer(FakeServer):
             votes=[self._vote(one) for _, one in views] if starting else None,
             now_s=self.world.now_ms / 1000,
             since_s=self._since_s,
-            timeout_s=FAILOVER_TIMEOUT_S,
+            timeout_s=timing.FAILOVER_TIMEOUT_S,
         )
         if not isinstance(step, Start):
             self._since_s = step.since_s
@@ -144,22 +144,19 @@ class ServedServer(FakeServer):
     def kill(self, *, with_host: bool = False) -> None:
         """The server crashes and ``serve`` reports that, or both lose their power."""
         self._exit(with_host=with_host)
-        if not with_host:
+        if not (with_host or self.is_bypassed):
             until_ms = self.world.now_ms + REPLACED_MS
             self._later(LAUNCH_MS // 10, lambda: self._see_to_replacement(until_ms))
 
     def _exit_cleanly(self) -> None:
         """The server has saved, and exits without a switchover."""
+        was_served = self.up and self.is_served
         if self.up and self.disk.mode is not Persistence.NONE:
             self.save()
-            self._is_clean = True
         self._exit(with_host=False)
+        if was_served:
+            self.side_files.note_exit(self.disk, is_clean=True)
         self._end_drain()
-
-    def put_back(self, copy: Copy) -> None:
-        """The record of a clean shutdown has a fingerprint of the files, which a backup does not match."""
-        self._is_clean = False
-        FakeServer.put_back(self, copy)
 
     def _exit(self, *, with_host: bool) -> None:
         self._next_turn()

@@ -18,7 +18,6 @@ from trio_sentinel.model.values import (
     SAVE_RULES,
     Address,
     Channel,
-    FileEnd,
     Flushing,
     Hello,
     InfoReading,
@@ -81,8 +80,6 @@ class FakeServer(Node):
     """What these hosts get from its relay, if the sentinels know of one. For all others it is usable."""
     template: str = "{title}"
     """``proc-title-template``, without the note of ``serve``."""
-    started_clean: bool = False
-    """Whether ``serve`` has started it from the file of a clean shutdown."""
     saved_settings: dict[str, str] | None = None
     """The `settings` in its configuration file, if CONFIG SET has changed any."""
     guests: tuple[Address, ...] = ()
@@ -267,18 +264,12 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        has_new_file = self.tail_is_counted and self.disk.mode is Persistence.AOF and self.life == 1
-        position = FileEnd(None, 0) if has_new_file else None
-        if self.note is not None:
-            start = None if self.note.is_rewritten else self.note.position
-            now_s = self.started_at_ms // 1000
-            position = FileEnd(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole, noted_at_s=now_s)
-        title = replace(Title.parse(self.template), position=position, carried=self.carried)
-        if self.tail_is_counted and self.disk.flushes:
-            title = replace(title, flushing=Flushing(self.started_at_ms // 1000, True, self.started_flushed))
-        title = title.with_clean_start(0) if self.started_clean else title
+        title = Title.parse(self.template + self.notes.render())
+        note = title.flushing or Flushing(self.started_at_ms // 1000)
+        if self.is_served and note.is_on != self.disk.flushes:
+            title = replace(title, flushing=note._replace(is_on=self.disk.flushes))
         is_detached = self.master is not None and not self.master.port
-        if self.tail_is_counted and is_detached and self.world.now_ms - self.history[-1][0] >= COUNT_MS:
+        if self.is_served and is_detached and self.world.now_ms - self.history[-1][0] >= COUNT_MS:
             title = replace(title, applied=self.counted())
         return title.render().encode()
 

@@ -94,7 +94,7 @@ def _is_unsaved(cluster: Cluster, name: str) -> bool:
 def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:
     """Whether every confirmed write has gone through the flushed file of this server, which is not destroyed."""
     meter = cluster.network.meter
-    if meter is None or not (server.tail_is_counted and server.aof_bytes is not None) or server.disk.period_ms:
+    if meter is None or not (server.is_served and server.aof_bytes is not None) or server.disk.period_ms:
         return False
     is_named = all(one.current_address == server.address for one in cluster.watching(name).values())
     others = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
