@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import subprocess
 import sys
 from contextlib import ExitStack, closing
@@ -14,6 +15,9 @@ from tests.lab.harness.connection import Conn
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import ALL_FLAVOURS, FLAVOURS, DataServer
 from tests.lab.harness.writer import Writer
+from trio_sentinel.model.effects import HandOver
+from trio_sentinel.model.values import Address, ServerLink
+from trio_sentinel.wire import server_commands
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
@@ -55,6 +59,32 @@ def test_named_replicas_take_over_without_a_lost_write_and_without_a_trace(lab: 
     assert master is servers[0]
     assert writer.lost_on(master) == []
     assert (traces(servers), full_copies(servers)) == (before, copies)
+
+
+def test_a_handover_that_arrives_after_the_pause_waits_for_the_replica(lab: Lab) -> None:
+    master, replica, _ = lab.trio_of_servers()
+    lab.wait_until(lambda: str(master.info("replication")).count("online") == 2, "the replicas are online")
+    replica.ask("CLIENT", "PAUSE", 60_000, "WRITE")  # it applies nothing, but would obey PSYNC FAILOVER
+    master.ask("SET", "written", "after the pause")
+    late = HandOver(ServerLink("mymaster", Address("127.0.0.1", master.port)), "127.0.0.1", replica.port, 200, True)
+    with socket.create_connection(("127.0.0.1", master.port), timeout=60) as sock:
+        sock.sendall(server_commands.hand_over(late, None).data + b"PING\r\n")
+        assert b"+PONG\r\n" in iter(sock.makefile("rb").readline, b"")
+    lab.wait_until(lambda: master.info("replication")["master_failover_state"] == "no-failover", "it has ended")
+    assert master.info("replication")["role"] == "master"
+
+
+@pytest.mark.parametrize("permission", ["+replconf", "-replconf"])
+def test_a_switchover_asks_for_acknowledgements_and_works_without_them(lab: Lab, permission: str) -> None:
+    servers = lab.trio_of_servers()
+    for server in servers:
+        server.ask("ACL", "SETUSER", "sentinel", "on", ">secret", "allchannels", "+@all", permission)
+    sentinels = lab.quorum(OURS, Monitor(servers[0].port))
+    for sentinel in sentinels:
+        sentinel.ask("SENTINEL", "SET", "mymaster", "auth-user", "sentinel", "auth-pass", "secret")
+    report = switchover(sentinels[0], "--to", f"127.0.0.1:{servers[1].port}", "--timeout", "30")
+    assert report["result"] == "moved", report["reasons"]
+    assert ("replconf" in str(servers[1].ask("ACL", "LOG"))) == (permission == "-replconf")
 
 
 def test_who_ordered_it_and_why_is_remembered(lab: Lab) -> None:

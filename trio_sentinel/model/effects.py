@@ -305,10 +305,18 @@ class PauseWriters(Struct, frozen=True):
     """First let the server's relay deliver the replies that it holds."""
 
 
+class RequestAcks(Struct, frozen=True):
+    """REPLCONF GETACK to the target of a switchover, repeated on a separate connection while writes are paused."""
+
+    audible: ClassVar[bool] = True
+    link: ServerLink
+    for_ms: Millis
+
+
 class HandOver(Struct, frozen=True):
     """The coordinated transaction, to the master: pause writes and fail over to `host`:`port` within `timeout_ms`.
 
-    ``at_once`` when the replica is known to have everything: the master need not wait for it to say so."""
+    ``at_once`` when the replica is known to have everything, so that the master needs only its acknowledgement."""
 
     audible: ClassVar[bool] = True
     link: ServerLink
@@ -424,6 +432,7 @@ Effect: TypeAlias = (
     | Repoint
     | PauseWriters
     | UnpauseWriters
+    | RequestAcks
     | HandOver
     | KillClients
     | Announce

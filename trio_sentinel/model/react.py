@@ -21,6 +21,7 @@ from trio_sentinel.model.effects import (
     Promote,
     ReadSettings,
     Repoint,
+    RequestAcks,
     RunReconfigScript,
     SendNotice,
     SetFence,
@@ -78,6 +79,9 @@ def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     master = _master(s, event)
     has_relay = Title.of(s.server(master).durability.settings).relay_port is not None and not event.everybody
     yield PauseWriters(master.link(), event.pause_ms, everybody=event.everybody, drains_relay=has_relay)
+    assert master.failover is not None and master.failover.promoted is not None
+    if not event.everybody:
+        yield RequestAcks(master.link(master.failover.promoted), event.pause_ms)
 
 
 def _handover_announced(s: Situation, event: e.HandoverAnnounced) -> Iterator[Effect]:

@@ -35,7 +35,7 @@ ON_SERVERS: Final = {
     REPLICATION: _allow("ping hello psync sync replconf info role replicaof client|pause") + f" {marker.SERVE_NEEDS}",
     SENTINEL: f"&{HELLO_CHANNEL} {_CONNECT} {marker.PERMISSIONS} "
     + _allow(
-        "info role publish subscribe multi exec slaveof failover psync script|kill acl|list "
+        "info role publish subscribe multi exec slaveof failover psync replconf script|kill acl|list "
         "config|rewrite config|get config|set client|kill client|list client|pause client|unpause"
     ),
     # FLUSHALL is for `import --replace`. With REPLICAOF, this user can erase the data anyway.

@@ -312,28 +312,28 @@ def unpause_writers(effect: UnpauseWriters, renamed: Renamed | None) -> Order:
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
-FORCED_AFTER_MS: Final = 10
-"""How long a master that is told to hand over immediately still waits for its replica."""
-
-
 LONGEST_PAUSE_MS: Final = 6000
 """If this sentinel dies now, nothing else ends the pause of the clients that are connected there."""
+
+
+def handover_limit_ms(effect: HandOver) -> int:
+    """How long the master pauses writes, and waits for its replica."""
+    return min(effect.timeout_ms, LONGEST_PAUSE_MS) if effect.at_once else effect.timeout_ms
 
 
 def hand_over(effect: HandOver, renamed: Renamed | None, blocking: Sequence[int] = ()) -> Order:
     """Make a master pause its writers and hand over to one of its replicas by itself (protocol/failover.md 5.3).
 
-    With FORCE it waits at most FORCED_AFTER_MS for the replica to confirm that it has everything.
+    Never add FORCE: this command can arrive after the pause has ended, so the master itself must check that the replica
+    has everything.
 
     The clients with the IDs in `blocking` are disconnected first, or they would get ``UNBLOCKED``, which libraries do
     not retry. The others stay, because a confirmed write needs its reply. An ACL that denies this does not stop the
     transaction.
     """
-    timeout = str(effect.timeout_ms)
-    target: tuple[str, ...] = ("FAILOVER", "TO", effect.host, str(effect.port))
-    target += ("FORCE", "TIMEOUT", str(FORCED_AFTER_MS)) if effect.at_once else ("TIMEOUT", timeout)
-    pause = str(min(effect.timeout_ms, LONGEST_PAUSE_MS)) if effect.at_once else timeout
-    lines = (("MULTI",), ("CLIENT", "PAUSE", pause, "WRITE"), target, ("EXEC",))
+    timeout = str(handover_limit_ms(effect))
+    failover = ("FAILOVER", "TO", effect.host, str(effect.port), "TIMEOUT", timeout)
+    lines = (("MULTI",), ("CLIENT", "PAUSE", timeout, "WRITE"), failover, ("EXEC",))
     kills = [("CLIENT", "KILL", "ID", str(client)) for client in blocking]
     return Order(commands(renamed, *kills, *lines), (Awaited.UNUSED,) * len(kills) + _NOTHING * len(lines))
 

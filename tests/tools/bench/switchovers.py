@@ -1,5 +1,5 @@
-"""``python -m tests.tools.bench.switchovers [--moves 50] [--server PATH]``: planned moves under a writer of 1,000 a
-second.
+"""``python -m tests.tools.bench.switchovers [--moves 50] [--server PATH] [--side ...]``: planned moves under a writer
+of 1,000 a second.
 
 A master and two replicas with three sentinels. Each move goes to a replica by name, and is ordered at another sentinel.
 Told for each server program: lost acknowledged writes, the longest time without a write at each move, how soon the
@@ -23,12 +23,14 @@ from attrs import frozen
 from tests.lab.harness.servers import Flavour, redis7_missing
 from tests.lab.harness.writer import Client, RedisPyClient, Writer
 from tests.tools.bench.failovers import Group, group
-from tests.tools.bench.harness import LOOPBACK, MASTER, Conn, compile_all, pairs, sides, wait_for
+from tests.tools.bench.harness import LOOPBACK, MASTER, Conn, Side, compile_all, pairs, sides, wait_for
 
 WRITERS: Final = 4
 PERIOD_S: Final = 0.004
 """Four writers with one write in 4 ms each: 1,000 a second where the machine has time."""
 PATIENT_S: Final = 30.0
+DURABLE: Final = f"[durable]\n{MASTER} = 1\n[balancers]\nnotice = 0.1\n"
+"""The settings of ``init`` that a switchover depends on."""
 
 
 @frozen(kw_only=True)
@@ -65,11 +67,15 @@ class Found:
         return "\n".join(lines)
 
 
-def measure(name: str, program: str, moves: int) -> Found:
+def measure(name: str, program: str, moves: int, side: Side | None = None, extras: str = "") -> Found:
     """Move the master of a new deployment again and again."""
-    ours = next(side for side in sides([], []) if side.name == "ours")
+    side = side or next(one for one in sides([], []) if one.name == "ours")
     with ExitStack() as stack:
-        them = stack.enter_context(group(ours, program=program))
+        them = stack.enter_context(group(side, program=program, extras=extras))
+        if extras == DURABLE:
+            servers = [them.server(port) for port in them.data_ports]
+            wait_for(lambda: all("min-replicas-to-write 1" in one.conf() for one in servers), "the fence is saved")
+            time.sleep(3.0)  # the replicas reconnect after that
         conns = {port: Conn(port) for port in them.data_ports}
         for conn in conns.values():
             conn.ask("CONFIG", "REWRITE")  # each switch does it, and it sorts the file
@@ -137,15 +143,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.switchovers", description=__doc__)
     parser.add_argument("--moves", type=int, default=50)
     parser.add_argument("--server", action="append", metavar="PATH", help="a server program (default: all installed)")
+    parser.add_argument("--side", action="append", default=[], help="one more: 'name=command with {conf}'")
+    parser.add_argument("--durable", action="store_true", help="in durable mode, with a notice to load balancers")
     given = parser.parse_args()
     paths = [str(Path(path).absolute()) if "/" in path else path for path in given.server or ()]
     programs = {Path(path).name if len(paths) == 1 else path: path for path in paths}
     compile_all()
     good = True
     for name, program in (programs or _installed()).items():
-        found = measure(name, program, given.moves)
-        print(found, flush=True)
-        good = good and found.good
+        for side in sides(given.side, ["valkey", "redis7"]):
+            found = measure(f"{name}, {side.name}", program, given.moves, side, DURABLE if given.durable else "")
+            print(found, flush=True)
+            good = good and found.good
     return int(not good)
 
 

@@ -52,6 +52,13 @@ def test_a_replica_that_has_what_the_paused_master_wrote_takes_over_at_once() ->
     assert (order.link.address, order.at_once) == (MASTER, True)
 
 
+def test_the_candidate_is_asked_for_acknowledgements_while_writes_are_paused() -> None:
+    kit = coordinated(behind=True, linked=False)
+    assert not kit.wait(100).has(fx.RequestAcks)
+    heard = kit.info(R1, replica_info(repl_offset=999))
+    assert heard.one(fx.RequestAcks) == fx.RequestAcks(ServerLink(NAME, R1), heard.one(fx.PauseWriters).pause_ms)
+
+
 def test_an_offset_in_another_history_does_not_count() -> None:
     """The replica has not noticed yet that the master was started again with an older file."""
     kit = coordinated(behind=True)

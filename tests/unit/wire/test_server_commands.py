@@ -114,12 +114,13 @@ def test_writers_are_paused_with_info_right_behind_and_let_go_again() -> None:
     assert called_off.expected == (Awaited.NOTHING,) * 2
 
 
-def test_the_handover_to_a_replica_that_has_everything_is_forced() -> None:
+def test_the_handover_to_a_replica_that_has_everything_is_short_but_never_forced() -> None:
+    """It can arrive after the pause has ended."""
     order = server_commands.hand_over(HandOver(LINK, "10.0.0.2", 6380, 59_000, at_once=True), None)
     assert lines(order) == [
         "MULTI",
         "CLIENT PAUSE 6000 WRITE",
-        "FAILOVER TO 10.0.0.2 6380 FORCE TIMEOUT 10",
+        "FAILOVER TO 10.0.0.2 6380 TIMEOUT 6000",
         "EXEC",
     ]
 

@@ -25,8 +25,7 @@ HANDOVER_MIN_MS = 1000
 PAUSE_MS = 6000
 """How long a master is asked to pause its writers while its replica catches up: far longer than CATCH_UP_MS."""
 CATCH_UP_MS = 1000
-"""How long the replica may take to catch up. After that the master itself decides when the replica has everything, as
-in stock, by an acknowledgement that comes once a second."""
+"""How long the replica may take to catch up. After that the master waits for it, as in stock."""
 NEAR_BYTES = 16_384
 """A replica that lacks no more than this has nearly caught up, even over a slow link."""
 FRESH_OFFSET_MS = 1000
@@ -45,8 +44,8 @@ GAVE_UP_MS = 1000
 def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
     """Pause the writers, let the replica catch up, then order the handover.
 
-    Without the pause, the master would wait for the acknowledgement that its replica sends once a second, and writers
-    would wait with it. While writes are paused, the replica has everything after a millisecond, and its INFO says so.
+    While writes are paused, the replica has everything after a millisecond, and can be compared with the master. None
+    of that makes the handover safe: the master does, by waiting for the replica's acknowledgement (``RequestAcks``).
     """
     left_ms = ends_ms(s, master, failover) - s.now_ms
     observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up

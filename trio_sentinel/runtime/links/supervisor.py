@@ -27,10 +27,12 @@ from trio_sentinel.model.effects import (
     ProbeRelay,
     ReadUsers,
     Repoint,
+    RequestAcks,
 )
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
+from trio_sentinel.runtime.links.acknowledgements import request_acknowledgements
 from trio_sentinel.runtime.links.legacy_handover import LegacyHandover
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.peers import Prover, introduce
@@ -47,7 +49,9 @@ MAX_INTRODUCTIONS: Final = 64
 """At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
 SALVAGE_THREADS: Final = 4
 
-ConversationEffect: TypeAlias = CheckPermissions | ReadUsers | ProbeRelay | Introduce | PauseWriters | Repoint
+ConversationEffect: TypeAlias = (
+    CheckPermissions | ReadUsers | ProbeRelay | Introduce | PauseWriters | RequestAcks | Repoint
+)
 
 
 @define(eq=False, repr=False)
@@ -150,6 +154,10 @@ class Supervisors:
                 if (attempt := self._current_attempt(name)) is not None and not attempt.scope.is_running(task):
                     attempt.handover = LegacyHandover(self._model, link, pause_ms)
                     attempt.scope.start(task, attempt.handover.run, partial(self._links.connect, link))
+            case RequestAcks(link, for_ms):
+                if (attempt := self._current_attempt(name)) is not None:
+                    task, replica = f"acknowledgements of {link.address}", self._links.connect(link)
+                    attempt.scope.start(task, request_acknowledgements, replica, for_ms / 1000)
             case Repoint(exchange=False):
                 self._salvage(supervisor, effect)
             case Repoint(_, host, port):

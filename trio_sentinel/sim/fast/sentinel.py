@@ -777,6 +777,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.Repoint: SimSentinel._send_and_poll,
     fx.PauseWriters: SimSentinel._send_and_poll,
     fx.UnpauseWriters: SimSentinel._send,
+    fx.RequestAcks: SimSentinel._send,
     fx.HandOver: SimSentinel._send,
     fx.KillClients: SimSentinel._send,
     fx.Announce: SimSentinel._ignore,

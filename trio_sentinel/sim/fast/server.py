@@ -35,11 +35,13 @@ from trio_sentinel.sim.fast.reading import Shown, look, reading
 from trio_sentinel.sim.fast.stream import HELLO_BYTES
 from trio_sentinel.sim.meter.truth import Change, metered
 from trio_sentinel.wire import marker
-from trio_sentinel.wire.server_commands import FORCED_AFTER_MS
+from trio_sentinel.wire.server_commands import handover_limit_ms
 
 __all__ = ["Condition", "Copy", "FakeServer", "Left", "Write"]
 
 HANDOVER_STEP_MS = 5
+UNASKED_STEP_MS = 50
+"""How often a master looks for the acknowledgement of a replica that no sentinel asks for one."""
 COUNT_MS = 80
 """How long ``serve`` needs to notice that its server was detached, and to count its writes."""
 LATE_SHARE, LATE_MS = 0.2, (1, 50)
@@ -93,7 +95,8 @@ class FakeServer(Node):
     """Whether it is Redis before 6.2: it does not know FAILOVER, and CLIENT PAUSE holds all clients back."""
     left: Left | None = None
     """Its last handover."""
-    handover_began_ms: int = 0
+    acknowledges_until_ms: int = 0
+    """Until when it gets REPLCONF GETACK from a sentinel."""
     handover_until_ms: int = 0
     client_hosts: set[str] = Factory(set)
     """The hosts of the applications that have a connection."""
@@ -246,6 +249,8 @@ class FakeServer(Node):
             self._read_marker(connection, item)
         elif kind is fx.WriteMarker:
             return self._write_marker(connection, item)
+        elif kind is fx.RequestAcks:
+            self.acknowledges_until_ms = self.world.now_ms + item.for_ms
         elif kind is fx.DropReplicas:
             if self.obeys:
                 self.dismiss_replicas()
@@ -307,7 +312,7 @@ class FakeServer(Node):
         first."""
         if isinstance(item, fx.HandOver):
             if not self.old:
-                self.hand_over(Address(item.host, item.port), item.timeout_ms, forced=item.at_once)
+                self.hand_over(Address(item.host, item.port), handover_limit_ms(item))
             return
         if isinstance(item, fx.SetFence):
             self._set_fence(connection, item)
@@ -445,15 +450,14 @@ class FakeServer(Node):
     # ------------------------------------------------------------ FAILOVER
 
     def hand_over(self, to: Address, timeout_ms: int, *, forced: bool = False) -> None:
-        """FAILOVER TO: pause clients, wait until the replica has all data, and exchange the roles. `forced`: do not
-        wait for the data."""
+        """FAILOVER TO: pause clients, wait until the replica has all data, and exchange the roles. `forced`: do so
+        after the timeout in any case."""
         replica = self.network.processes.get(to)
         if self.master is not None or self.handing_over or not isinstance(replica, FakeServer):
             return
         if replica.master != self.address or not replica.link_up or not replica.up or to not in self.feeds:
             return  # its link may be one to the process before this one
         self.handing_over = True
-        self.handover_began_ms = self.world.now_ms
         self.handover_until_ms = self.world.now_ms + timeout_ms
         self.world.after(HANDOVER_STEP_MS, self._hand_over_step, replica, self.life, forced)
 
@@ -461,13 +465,14 @@ class FakeServer(Node):
         if not self.handing_over or life != self.life or not self.up:
             return
         ready = replica.responds and replica.link_up and replica._reaches_master()
-        late = self.world.now_ms >= self.handover_began_ms + FORCED_AFTER_MS
+        late = self.world.now_ms >= self.handover_until_ms
         level = (forced and late) or (replica.replid, replica.stream.offset) == (self.replid, self.stream.offset)
         if self.frozen or not (ready and level):
-            if self.world.now_ms >= self.handover_until_ms:
+            if late:
                 self.end_handover()
             else:
-                self.world.after(HANDOVER_STEP_MS if forced else 50, self._hand_over_step, replica, life, forced)
+                step_ms = HANDOVER_STEP_MS if self.world.now_ms < replica.acknowledges_until_ms else UNASKED_STEP_MS
+                self.world.after(step_ms, self._hand_over_step, replica, life, forced)
             return
         self.end_handover()
         self.left = Left(self.branch, self.offset, replica.address, replica.life)

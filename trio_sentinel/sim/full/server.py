@@ -16,7 +16,7 @@ from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.values import Address, Channel, Hello
 from trio_sentinel.sim.fast.limits import OUT_OF_MEMORY
 from trio_sentinel.sim.fast.network import RETRY_MS, TURNED_AWAY, Process
-from trio_sentinel.sim.fast.server import Condition, FakeServer, Write
+from trio_sentinel.sim.fast.server import UNASKED_STEP_MS, Condition, FakeServer, Write
 from trio_sentinel.sim.full.info import info_text
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
 from trio_sentinel.sim.properties.broken import require
@@ -398,6 +398,12 @@ def _failover(client: ClientConnection, argv: Argv) -> Reply:
     return OK
 
 
+def _replconf(client: ClientConnection, argv: Argv) -> Reply:
+    """Only GETACK, which has no reply."""
+    client.server.acknowledges_until_ms = client.server.world.now_ms + UNASKED_STEP_MS
+    return b""
+
+
 def _role(client: ClientConnection, argv: Argv) -> Reply:
     server = client.server
     offset = integer(server.stream.offset)
@@ -465,6 +471,7 @@ COMMANDS: Final[dict[bytes, Callable[[ClientConnection, Argv], Reply]]] = {
     b"replicaof": _replicaof,
     b"config": _config,
     b"failover": _failover,
+    b"replconf": _replconf,
     b"role": _role,
     b"save": _save,
     b"script": _script,

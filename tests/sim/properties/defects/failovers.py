@@ -27,6 +27,7 @@ from trio_sentinel.model.state import (
     WaitingForVotes,
 )
 from trio_sentinel.model.values import Address, Role
+from trio_sentinel.sim.fast.server import FakeServer
 
 LONG_CUTS = (
     ("sentinels", 1),
@@ -289,8 +290,15 @@ def _writers_stay_paused(patch: Patch) -> None:
     patch.setattr(failover, "unpause_writers", lambda s, master: iter(()))
 
 
+def forced_handovers(patch: Patch) -> None:
+    """FAILOVER has FORCE TIMEOUT 10, so only the leader checks that the replica has everything."""
+    hand_over = FakeServer.hand_over
+    patch.setattr(FakeServer, "hand_over", lambda server, to, timeout_ms: hand_over(server, to, 10, forced=True))
+
+
 def _last_writes_forgotten(patch: Patch) -> None:
-    """A switchover does not wait until the replica has what the paused master has written."""
+    """Neither the leader nor the master waits until the replica has what the paused master has written."""
+    forced_handovers(patch)
     patch.setattr(handover, "_has_caught_up", lambda s, master, phase: True)
     patch.setattr(handover.comparison, "missing_keys", lambda s, master, address: None)  # the second line of defence
 
