@@ -66,6 +66,14 @@ groups:
           summary: "No replica receives the writes of {{ $labels.master_name }}"
           description: "`trio-sentinel status {{ $labels.master_name }}` shows the cause."
 
+      - alert: DataConflict
+        expr: max by (master_name) (trio_sentinel_member_problem{code="data-conflict"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A server of {{ $labels.master_name }} has data that the master lacks, and is kept detached"
+          description: "`trio-sentinel status {{ $labels.master_name }}` shows how to keep either."
+
       - alert: ReplicationOrDnsFailing
         expr: >
           max by (master_name, address, code)

@@ -12,6 +12,8 @@ memory. A claim that is missing makes the sentinels wait or warn. A false one ca
 | ``as-master`` | it was a master then | with ``clean`` | with ``clean`` |
 | ``flushed`` | the files have every acknowledged write | by `checked` | without flushing, or with a new `identity` |
 
+One more record, ``provenance``, has its rules in ``provenance.py``.
+
 A start turns them into notes in the server's title:
 
 | note | the files that this process has loaded | from |

@@ -9,7 +9,10 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+import msgspec
+
 from trio_sentinel.files import sync
+from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
 from trio_sentinel.serve import control, data_files
 from trio_sentinel.serve.control import Control, Exit, Files
 from trio_sentinel.serve.saved import HEAD_BYTES
@@ -67,6 +70,22 @@ def note_exit(conf: ServerConf, how: Exit) -> None:
     before = read(conf)._replace(saw_exit=False)  # the record of an earlier exit describes other files
     with suppress(OSError):
         save(conf, before, control.exited(before, look(conf), how))
+
+
+def read_provenance(conf: ServerConf) -> Provenance | None:
+    """`Claim.stored` of ``provenance.py``. A damaged record counts as none, which protects the data."""
+    try:
+        return msgspec.json.decode(_content(_path(conf, "provenance")) or b"", type=Provenance | None)
+    except msgspec.DecodeError:
+        return UNRECORDED
+
+
+def save_provenance(conf: ServerConf, provenance: Provenance | None) -> None:
+    """Replace that record atomically. Raises OSError."""
+    draft = _path(conf, "provenance.tmp")
+    draft.write_bytes(msgspec.json.encode(provenance))
+    sync(draft)
+    sync(draft.replace(_path(conf, "provenance")).parent)
 
 
 def _grant(conf: ServerConf, identity: bytes) -> None:

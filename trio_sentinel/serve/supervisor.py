@@ -41,6 +41,7 @@ from trio_sentinel.serve.machine import (
     start_server,
     status_of,
 )
+from trio_sentinel.serve.overwrite_guard import OverwriteGuard
 from trio_sentinel.serve.own_server import Duty, OwnServer
 from trio_sentinel.serve.position import report_positions
 from trio_sentinel.serve.prepare import (
@@ -103,6 +104,7 @@ class Supervisor:
         self._stop_signal = signal.SIGTERM
         self._preparing = trio.CancelScope()
         self._not_restored: NotRestored | None = None
+        self._guard = OverwriteGuard(plan.conf, plan.servers, log)
         self._stdin: bytes | None = None
         """The server's configuration from standard input, if a trial load has consumed that."""
 
@@ -174,6 +176,7 @@ class Supervisor:
             withdraw_restore_note: self._not_restored is not None,
             report_positions: conf.appendonly,
             watch_flushing: conf.appendonly,
+            self._guard.run: self._guard.is_needed,
             record_checkpoints: conf.appendonly and self._plan.salvage is not None,
         }
         return [duty for duty, is_needed in duties.items() if is_needed and conf.here.port]
@@ -208,6 +211,8 @@ class Supervisor:
             starting=True,
             not_restored=self._not_restored is not None,
         )
+        if self._guard.is_needed:
+            master = await self._guard.before_start(master)
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)
@@ -233,7 +238,12 @@ class Supervisor:
         with suppress(OSError):
             control_files.save(conf, before, after)
         unrestored = self._not_restored.note if self._not_restored else None
-        return replace(notes, unrestored=unrestored, relay_port=self._plan.relay_port or None)
+        return replace(
+            notes,
+            unrestored=unrestored,
+            relay_port=self._plan.relay_port or None,
+            provenance=self._guard.note(int(time.time())),
+        )
 
     async def _disable_aof(self, sentinels: Sentinels, configured: Plan) -> None:
         """`sentinels` may be closed by now, which does not affect commands to servers."""
@@ -327,5 +337,5 @@ def _with_aof(plan: Plan) -> Plan:
 
 def _role(master: Address | None) -> str:
     if master is not None and detach_address.is_mark(master):
-        return "a detached replica: in durable mode the sentinels choose the master"
+        return "a detached replica: the sentinels choose its role"
     return "master" if master is None else f"replica of {master}"

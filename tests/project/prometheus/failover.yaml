@@ -152,6 +152,20 @@ tests:
               description: "`trio-sentinel status m` shows the next step."
       - {alertname: WritesNotReplicated, eval_time: 2m, exp_alerts: []}
 
+  - name: only one sentinel knows a server that is kept detached
+    interval: 1m
+    input_series:
+      - series: 'trio_sentinel_member_problem{instance="c", master_name="m", role="master", address="h:1", code="data-conflict"}'
+        values: 1x4
+    alert_rule_test:
+      - alertname: DataConflict
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, master_name: m}
+            exp_annotations:
+              summary: A server of m has data that the master lacks, and is kept detached
+              description: "`trio-sentinel status m` shows how to keep either."
+
   - name: the master does not hear its only replica
     interval: 1m
     input_series:

@@ -18,6 +18,7 @@ from tests.sim.test_durable import (
 )
 from tests.sim.test_flushing import with_replicas_that_lack_files, with_rewritten_replicas
 from tests.sim.test_migrations import failed_over_during_cutover
+from tests.sim.test_rebuilt_hosts import two_hosts_are_rebuilt
 from tests.sim.test_relays import with_a_firewall, with_relays
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
@@ -324,3 +325,12 @@ def the_relays_port_is_closed():
 )
 def one_sentinel_cannot_use_the_relay():
     return with_a_firewall(lambda sentinel, server: sentinel == server == 0)
+
+
+@situation(
+    Code.DATA_CONFLICT,
+    "master: 192.0.2.3:6379 is not attached, because that would erase its data, and the master's data belongs to "
+    "another deployment",
+)
+def the_only_copy_has_returned():
+    return two_hosts_are_rebuilt(), "s3"

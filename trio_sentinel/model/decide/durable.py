@@ -31,7 +31,7 @@ from trio_sentinel.model.events import (
 from trio_sentinel.model.observations import ServerObservation, lag_bytes
 from trio_sentinel.model.peers import candidacy, trust
 from trio_sentinel.model.records.title import TITLE_SETTING
-from trio_sentinel.model.servers import identity, role_changes
+from trio_sentinel.model.servers import identity, overwrites, role_changes
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import choice, detach_address, fence, markers, membership, originals
 from trio_sentinel.model.servers.overrides import pause_of
@@ -163,6 +163,9 @@ def _promote(s: Situation, master: Master, running: Failover, detached: list[Add
         yield _refuse(s, master, running, found)
     elif s.now_ms < fence.closed_at_ms(s, master, detached):
         return
+    elif found.source is not None and (conflict := overwrites.conflict(s, master, found.address, found.source)):
+        why = f"{found.address} may not copy {found.source}, whose data {conflict.value}"
+        yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, why)
     elif found.source is not None:
         subject = s.state.subject_of_server(master, found.address)
         yield CopyOrdered(subject=subject, address=found.address, source=found.source, epoch=running.epoch)

@@ -29,7 +29,7 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import NEVER_MS, lag_bytes
 from trio_sentinel.model.reasons.reason import Reason
-from trio_sentinel.model.servers import identity, role_changes
+from trio_sentinel.model.servers import identity, overwrites, role_changes
 from trio_sentinel.model.servers.data import evidence, restarts
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -327,6 +327,8 @@ def awaited_replicas(s: Situation, master: Master, promoted: Address) -> Iterato
     for replica in _others(s, master, promoted):
         if s.confirmations(master) and not membership.may_attach(s, master, replica.address, promoted):
             continue  # it is attached later, or after another election
+        if overwrites.conflict(s, master, replica.address, promoted) is not None:
+            continue
         if not (replica.s_down or replica.reconf in (Reconf.DONE, Reconf.SENT_AGAIN)):
             yield replica.address
 

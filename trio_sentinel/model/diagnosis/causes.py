@@ -23,7 +23,9 @@ def codes(*rows: Code) -> frozenset[str]:
     return frozenset(row.code for row in rows)
 
 
-ROOTS: Final = LOGIN | codes(Code.SAYS_MASTER, Code.CUT_LINK, Code.REACHES_NOBODY, Code.NAME_UNRESOLVED)
+ROOTS: Final = LOGIN | codes(
+    Code.DATA_CONFLICT, Code.SAYS_MASTER, Code.CUT_LINK, Code.REACHES_NOBODY, Code.NAME_UNRESOLVED
+)
 """These come first: they lose writes now, or make healthy servers and sentinels look dead."""
 LIMITS: Final = codes(Code.MAXCLIENTS, Code.MAXMEMORY)
 """These come even before them: a master at such a limit refuses clients now."""

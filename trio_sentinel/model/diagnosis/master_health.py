@@ -19,7 +19,7 @@ from trio_sentinel.model.reasons.reason import (
     noted,
 )
 from trio_sentinel.model.reasons.wording import Note, Phrase
-from trio_sentinel.model.servers import identity, imports
+from trio_sentinel.model.servers import identity, imports, overwrites
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.problems import refusals
@@ -42,6 +42,7 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     yield from _of_master(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
+        yield from _keeps_its_data(s, master, replica)
     if (loop := comparison.resync_loop(s, master)) is not None:
         yield loop
     for address in (master.address, *master.replicas):
@@ -101,6 +102,21 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
         yield because(Code.SECOND_MASTER if has_master else Code.PROMOTED_MEANWHILE, address=address)
     if observed.refuses_login and observed.info_at_ms is None and not s.server(master).refuses_login:
         yield from (noted(reason, Note.MAY_TAKE_WRITES, address=address) for reason in refusals(observed, master))
+
+
+def _keeps_its_data(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:
+    if overwrites.is_held(s, master, replica.address):
+        found, state = overwrites.conflict(s, master, replica.address, master.address), s.state
+        assert found is not None
+        yield because(
+            Code.DATA_CONFLICT,
+            address=shown(state, replica.address),
+            why=found.value,
+            host=state.named_host(replica.address.host),
+            port=replica.address.port,
+            master_host=state.named_host(master.address.host),
+            master_port=master.address.port,
+        )
 
 
 def _stuck_leaders(s: Situation, master: Master) -> Iterator[Reason]:

@@ -21,7 +21,7 @@ from trio_sentinel.model.reasons.reason import (
     with_error,
 )
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers import relays
+from trio_sentinel.model.servers import overwrites, relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data import positions
@@ -153,6 +153,8 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
         return
     if observed.loading or s.server(master).loading:
         return  # before that is done there is no link
+    if overwrites.is_held(s, master, replica.address):
+        return  # that is a problem of the master
     if detach_address.is_detached(observed):
         yield because(Code.DETACHED)
     elif positions.follows_another(s, master, observed):

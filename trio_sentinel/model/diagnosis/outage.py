@@ -124,6 +124,8 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
     if cause := problems.get(Code.MAXMEMORY.code):
         row = Step.FREE_INSTALLED_MEMORY if steps.INSTALLED in s.server(master).info_text else Step.FREE_MEMORY
         yield diagnosis(cause, _at_master(row, s, master))
+    if Code.NOT_WRITABLE.code in problems and (cause := problems.get(Code.DATA_CONFLICT.code)):
+        yield from_hint(cause)
     if cause := problems.get(Code.NOT_WRITABLE.code):
         if slow_servers.are_awaited(s, master):
             yield diagnosis(problems[Code.SLOW_ROLE_CHANGE.code], step(Step.WAIT_FOR_DISK))

@@ -423,8 +423,9 @@ def _master_demoted(s: Situation, event: e.MasterDemoted) -> Iterator[Effect]:
 def _positions_frozen(s: Situation, event: e.PositionsFrozen) -> Iterator[Effect]:
     master = s.state.masters[event.subject.master]
     assert master.failover is not None
-    for address in event.servers:
-        s.server(master, address).durability.compared_in = master.failover.epoch
+    is_rescue = master.failover.order is not None and master.failover.order.rescue
+    for known in (s.server(master, address).durability for address in event.servers):
+        known.compared_in, known.given_up_in = master.failover.epoch, master.failover.epoch if is_rescue else None
     return iter(())
 
 

@@ -190,6 +190,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if observed.has_new_info:
             observed.has_new_info = False
             evidence.ask(s, master, observed, effects)
+            fence.ask_provenance(s, master, observed, effects)
             if observed.replaced is not None:
                 stranded_clients.disconnect(s, master, observed, effects)
             if is_durable:

@@ -226,6 +226,10 @@ class Code(enum.Enum):
     NOT_RESTORED = ("not-restored",
         "The backup on {address} was not restored, because {why}",
         "See the log of serve there, and repeat the restore. Deleting restore.rdb.ignored ends this warning")
+    DATA_CONFLICT = ("data-conflict",
+        "{address} is not attached, because that would erase its data, and the master's data {why}",
+        "To keep the data of {address}, send it SAVE, and restore its dump.rdb on the master (docs/backup.md). To "
+        "discard it: redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
     CUTOVER_UNVERIFIED = ("cutover-unverified",
         "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
         "For the state of the import and the next step: trio-sentinel import {master} {source} --check")

@@ -10,6 +10,7 @@
 | ``carried`` | ``serve`` | at a start | at the next start |
 | ``flushes`` | ``serve`` | at a start, and when the settings change | at the next start |
 | ``applied`` | ``serve`` | when the server is detached | at the next start |
+| ``provenance`` | ``serve`` | at a start, a promotion, and from a new master | at the next start |
 | ``unfenced`` | a sentinel | with the first fence | with the fence |
 | ``before-import`` | ``import`` | when the copy begins | when the import ends |
 | ``migration`` | ``import`` | at each step | never |
@@ -30,6 +31,7 @@ from typing import Any, Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from trio_sentinel.model.records.provenance import Provenance, ProvenanceNote
 from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Marker, Position
 
 TITLE_SETTING: Final = "proc-title-template"
@@ -85,6 +87,7 @@ class Title(Struct, frozen=True):
     """The end of the file before a rewrite moved its last marker into the base file."""
     flushing: Flushing | None = None
     applied: Applied | None = None
+    provenance: ProvenanceNote | None = None
     unfenced: tuple[str, ...] | None = None
     """The operator's own values of the fence's settings."""
     before_import: str | None = None
@@ -157,6 +160,7 @@ it follows no count, because new notes are appended."""
 _POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?(?:{_REPLICATED})?"
 _APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}(?:{_REPLICATED})?"
 _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
+_PROVENANCE: Final = f"{_N}:{_N}(,replaces)?,started={_N}"
 _MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
 
@@ -208,6 +212,14 @@ def _render_flushing(note: Flushing) -> str:
     return f"{note.is_on:d},complete={note.is_file_complete:d},started={note.started_at_s}"
 
 
+def _parse_provenance(deployment: str, epoch: str, replaces: str | None, started_at_s: str) -> ProvenanceNote:
+    return ProvenanceNote(int(started_at_s), Provenance(int(deployment), int(epoch), replaces is not None))
+
+
+def _render_provenance(note: ProvenanceNote) -> str:
+    return f"{note.value.deployment}:{note.value.epoch}{',replaces' * note.value.replaces},started={note.started_at_s}"
+
+
 def _parse_migration(serial: str, stage: str, source: str, replicas: str, fenced: str) -> Migration:
     return Migration(int(serial), Stage(stage), source, int(replicas), fenced)
 
@@ -225,6 +237,7 @@ NOTES: Final = (
     Note("carried", "carried", Lifetime.PROCESS, rf"{_N}:{_N}:{_N}\+{_N}", _parse_carried, _render_carried),
     Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing),
     Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
+    Note("provenance", "provenance", Lifetime.PROCESS, _PROVENANCE, _parse_provenance, _render_provenance),
     Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
     Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),
     Note("migration", "migration", Lifetime.UNTIL_REMOVED, _MIGRATION, _parse_migration, _render_migration),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from trio_sentinel.model.observations import Claim, ServerObservation
 from trio_sentinel.model.reasons.reason import IT, Code, Reason, because
+from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -17,7 +18,8 @@ def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bo
     """Whether `server` may be told to replicate from `to`, which may delete its data. Both must have been identified as
     members of this deployment over their current connections."""
     ours = all(is_ours(s.server(master, address)) for address in (server, to))
-    return ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
+    is_decided = ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
+    return is_decided and overwrites.is_allowed(s, master, server, to)
 
 
 def is_ours(observed: ServerObservation) -> bool:

@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from attrs import define
+from attrs import Factory, define
+from msgspec.structs import replace
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.advice import reaches_majority
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.override_kinds import Drain
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data.power_failures import is_wiped
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import timing
@@ -31,6 +34,7 @@ from trio_sentinel.serve.rules import (
 )
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
+from trio_sentinel.sim.fast.guard import Guard
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
@@ -53,6 +57,7 @@ class ServedServer(FakeServer):
     is_waiting: bool = False
     """Whether ``serve`` runs, and has not started the server yet."""
     is_stepping_down: bool = False
+    guard: Guard = Factory(Guard, takes_self=True)
     _turn: int = 0
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
@@ -91,6 +96,7 @@ class ServedServer(FakeServer):
             f"serve starts {self.address} {'detached' if step.master and not step.master.port else role}"
         )
         self.is_waiting, self.configured_master = False, step.master
+        self.guard.start(is_master=step.master is None)
         if step.master is not None:
             self._keep_files(step.master)
         start()
@@ -138,6 +144,36 @@ class ServedServer(FakeServer):
             self._cluster.note(f"serve at {self.address} requests a failover")
             sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
         return step
+
+    # ------------------------------------------------------------ the overwrite guard
+
+    @property
+    def title(self) -> bytes:
+        """With the provenance."""
+        return replace(Title.parse(super().title.decode()), provenance=self.guard.note).render().encode()
+
+    def follow(self, master: Address | None) -> None:
+        """Whoever sends the command has checked that master, or is an operator."""
+        self.guard.allowed = master if master != self.master else self.guard.allowed
+        super().follow(master)
+
+    def cron(self, life: int) -> None:
+        """With a look of the guard."""
+        super().cron(life)
+        if life == self.life and self.responds:
+            self.guard.look(self._guard_of_master())
+
+    def _sync(self, wanted: Address, life: int) -> None:
+        is_due = self.runs and not self.loading and (wanted, life) == (self.master, self.life)
+        master = self._guard_of_master() if is_due and wanted != self.guard.allowed else None
+        if master is not None and (found := self.guard.conflict(master)) is not None:
+            self._cluster.note(f"serve detaches {self.address}, because the data of {wanted} {found.value}")
+            self.follow(detach_address.UNASSIGNED)
+        super()._sync(wanted, life)
+
+    def _guard_of_master(self) -> Guard | None:
+        master = self._master_server()
+        return master.guard if isinstance(master, ServedServer) and self._reaches_master() else None
 
     # ------------------------------------------------------------ exit
 

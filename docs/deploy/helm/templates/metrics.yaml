@@ -88,6 +88,13 @@ spec:
           annotations:
             summary: No replica of {{ $release }} receives the master's writes
             description: "Run: {{ $run }} status"
+        - alert: DataConflict
+          expr: max by (namespace, service) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code="data-conflict"})
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: A server of {{ $release }} has data that the master lacks, and is kept detached
+            description: "Run: {{ $run }} status"
         - alert: FailoverNotPossible
           expr: max by (namespace, service) (trio_sentinel_failover_possible{{ $of }}) == 0
           for: 2m

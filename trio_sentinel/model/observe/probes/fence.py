@@ -10,10 +10,11 @@ from trio_sentinel.model import views
 from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings, ResolveName
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
+from trio_sentinel.model.observe.links import PENDING_LIMIT
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
 from trio_sentinel.model.records.title import TITLE_SETTING
-from trio_sentinel.model.servers import identity, imports
+from trio_sentinel.model.servers import identity, imports, overwrites
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.durable import fence, originals
@@ -78,6 +79,22 @@ def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) 
             return
     known.title_asked_at_ms = s.now_ms
     effects.append(ReadSettings(observed.link, ()))
+
+
+def ask_provenance(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """It runs after each INFO. A server that would have to be attached is compared with the master by their titles
+    (``overwrites.py``), which change with each promotion. Only servers with an append-only file have such notes."""
+    if master.failover or observed.is_configured_master or observed.data is None or observed.data.aof_bytes is None:
+        return
+    if not overwrites.is_stray(s, master, observed):
+        return
+    if s.confirmations(master) and not overwrites.is_held(s, master, observed.address):
+        return  # `ask` has read them
+    for one in (observed, s.server(master)):
+        is_due = s.now_ms >= one.durability.title_asked_at_ms + REREAD_MS
+        if is_due and identity.is_ours(one) and not one.loading and one.pending < PENDING_LIMIT:
+            one.durability.title_asked_at_ms = s.now_ms
+            effects.append(ReadSettings(one.link, ()))
 
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:

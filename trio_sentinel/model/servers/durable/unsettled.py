@@ -6,6 +6,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.records.ledger import ancestry
+from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.servers.durable.choice import expected, reachable
@@ -45,6 +46,8 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         since_ms = membership.stray_since_ms(master, stray)
         if (detach_address.detached_in(stray, master.config_epoch) or 0) > master.config_epoch:
             at_ms = min(at_ms, since_ms + UNFINISHED_MS)
+        elif overwrites.is_held(s, master, stray.address) and not _is_better(s, master, stray):
+            continue  # an election would keep the master, and could not attach this server either
         elif not writable and stray.address in reachable(s, master):  # a silent one may be busy with being attached
             is_useful = _could_continue(s, master, stray) or _is_better(s, master, stray)
             busy_ms = 0 if is_useful else _resynchronises_until_ms(s, master)

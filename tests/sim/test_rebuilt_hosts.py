@@ -1,0 +1,182 @@
+"""Hosts that come back with empty or older disks. Each of the two defences must keep the data alone."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from tests.sim.test_durable import report, servers
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.records import provenance
+from trio_sentinel.model.snapshot import MasterSnapshot
+from trio_sentinel.model.values import Origin
+from trio_sentinel.serve import rules
+from trio_sentinel.serve.provenance import Claim
+from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast import guard, serve
+from trio_sentinel.sim.fast.persistence import Persistence
+
+pytestmark = pytest.mark.slow
+BOTH_SETUPS = pytest.mark.parametrize("durable", [1, 0], ids=["durable", "available"])
+
+
+class Site(Deployment):
+    """Host n has server n and sentinel n. All servers run under serve, and flush."""
+
+    def __init__(self, durable: int) -> None:
+        super().__init__(durable=durable)
+        self.written = self.write(self.master)
+        self.advance(3)
+
+    def _add_server(self, number, master, min_replicas):
+        self.cluster.server_class = serve.ServedServer
+        server = super()._add_server(number, master, min_replicas)
+        server.cluster, server.disk.mode = self.cluster, Persistence.AOF
+        return server
+
+    def power_off(self, *hosts: int) -> None:
+        for host in hosts:
+            self.kill(self.servers[host], power=True)
+            self.kill(self.sentinels[host], power=True)
+
+    def boot(self, host: int, *, rebuilt: bool = False, wait_s: float = 0) -> None:
+        sentinel = self._sentinel(self.sentinels[host])
+        if rebuilt:
+            first = MasterSnapshot(name=self.name, address=self.servers[0], settings=self.settings)
+            self.replace_state(sentinel, replace(sentinel.disk, current_epoch=0, masters=(first,)))
+        self.restart(self.sentinels[host])
+        self.restart(self.servers[host], empty=rebuilt)
+        self.advance(wait_s)
+
+    def replace_state(self, sentinel, state) -> None:
+        """With a new ID, or the checker would object that the sentinel has forgotten its votes."""
+        sentinel.own_id = self.cluster.new_id()
+        self.cluster.identities.add(sentinel.own_id)
+        sentinel.disk = replace(state, my_id=sentinel.own_id)
+
+    def copies(self) -> list[bool]:
+        return [one.has_on_disk(self.written) for one in servers(self)]
+
+    def problems(self) -> list[str]:
+        return [one.code for one in report(self, "s3").problems]
+
+
+def trust_any_sentinel(monkeypatch) -> None:
+    """The injected bug: the server that one sentinel names starts as the master."""
+
+    def next_step(standing, *_, **__):
+        return rules.Start(master=None if isinstance(standing, rules.Standing) else standing)
+
+    monkeypatch.setattr(serve, "next_step", next_step)
+
+
+def allow_any_overwrite(monkeypatch) -> None:
+    for module in (provenance, guard):
+        monkeypatch.setattr(module, "conflict", lambda own, master: None)
+
+
+def first_host_is_rebuilt(durable: int, *, third_returns: bool = True) -> Site:
+    site = Site(durable)
+    site.power_off(0, 1, 2)
+    site.boot(0, rebuilt=True, wait_s=30)
+    site.boot(1, wait_s=15)
+    if third_returns:
+        site.boot(2, wait_s=90)
+    return site
+
+
+def two_hosts_are_rebuilt(durable: int = 1) -> Site:
+    site = Site(durable)
+    site.power_off(0, 1, 2)
+    site.boot(0, rebuilt=True)
+    site.boot(1, rebuilt=True, wait_s=30)
+    site.write(site.servers[0])
+    site.boot(2, wait_s=90)
+    return site
+
+
+@BOTH_SETUPS
+@pytest.mark.parametrize("bug", [None, allow_any_overwrite])
+def test_a_rebuilt_master_copies_the_others(durable, bug, monkeypatch) -> None:
+    if bug is not None:
+        bug(monkeypatch)
+    assert first_host_is_rebuilt(durable).copies() == [True] * 3
+
+
+@BOTH_SETUPS
+def test_an_empty_master_that_starts_by_mistake_overwrites_nobody(durable, monkeypatch) -> None:
+    trust_any_sentinel(monkeypatch)
+    assert first_host_is_rebuilt(durable).copies()[1:] == [True, True]
+
+
+@BOTH_SETUPS
+def test_without_either_defence_an_intact_replica_copies_the_empty_master(durable, monkeypatch) -> None:
+    trust_any_sentinel(monkeypatch)
+    allow_any_overwrite(monkeypatch)
+    assert first_host_is_rebuilt(durable, third_returns=False).copies() == [False, False, True]
+
+
+@BOTH_SETUPS
+def test_the_only_copy_is_kept_until_the_operator_discards_it(durable) -> None:
+    site = two_hosts_are_rebuilt(durable)
+    first, _, third = servers(site)
+    assert site.copies() == [False, False, True] and "data-conflict" in site.problems()
+    assert first.accepts_writes
+    third.follow(first.address)
+    site.advance(15)
+    assert third.link_up and "data-conflict" not in site.problems()
+
+
+@BOTH_SETUPS
+def test_a_running_replica_does_not_reconnect_to_a_new_deployment(durable) -> None:
+    site = Site(durable)
+    site.power_off(0, 1)
+    site.kill("s3")
+    site.boot(0, rebuilt=True)
+    site.boot(1, rebuilt=True, wait_s=60)
+    assert servers(site)[0].accepts_writes and site.copies() == [False, False, True]
+
+
+def switch_over(site: Site, *hosts: int) -> None:
+    for to in (site.servers[host] for host in hosts):
+        site._sentinel("s1").ask(lambda n, to=to: i.SwitchoverAsked(n, site.name, to, 9000, Origin()))
+        site.advance(15)
+
+
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_older_copies_of_two_disks_do_not_overwrite_the_third(is_checked: bool, monkeypatch) -> None:
+    if not is_checked:
+        allow_any_overwrite(monkeypatch)
+    site = Site(0)  # durable mode would wait for the third
+    old = [(one, one.copy(), one.guard.claim) for one in servers(site)[:2]]
+    states = [(one, one.disk) for one in map(site._sentinel, ("s1", "s2"))]
+    switch_over(site, 1, 2, 0)
+    site.written = site.write(site.master)
+    site.advance(3)
+    site.power_off(0, 1, 2)
+    for server, copy, claim in old:
+        server.put_back(copy)
+        server.guard.claim = claim
+    for sentinel, state in states:
+        site.replace_state(sentinel, state)
+    site.boot(0)
+    site.boot(1, wait_s=30)
+    site.boot(2, wait_s=60)
+    assert site.copies()[2] is is_checked
+
+
+@pytest.mark.parametrize("changed", [1, 2])
+def test_a_rescue_overwrites_the_servers_that_it_has_passed_over(changed: int) -> None:
+    site = Site(1)
+    site.power_off(0, 1, 2)
+    servers(site)[changed].guard.claim = Claim(stored=provenance.Provenance(7), reported=None)
+    for host in (1, 2):
+        servers(site)[host].priority = 0
+        site.boot(host)
+    site.advance(30)
+    answers = []
+    ask = site._sentinel("s3").ask
+    ask(lambda n: i.SwitchoverAsked(n, site.name, None, 9000, Origin(), rescue=True), answers.append)
+    site.advance(30)
+    assert [one.error for one in answers] == [None]
+    assert any(one.accepts_writes for one in servers(site))

@@ -1,0 +1,165 @@
+"""`serve` checks the master of its server at the start, and whenever the server may reconnect."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+import trio
+from attrs import evolve
+
+from tests.unit.serve.deployment import ACCESS, Deployment
+from tests.unit.serve.fakes import OTHER
+from tests.unit.serve.test_aof_tail import WRITE, files
+from trio_sentinel.model.records.provenance import UNRECORDED, Provenance, ProvenanceNote
+from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage, Title
+from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.serve import control_files
+from trio_sentinel.serve.overwrite_guard import OverwriteGuard
+from trio_sentinel.serve.own_server import OwnServer
+
+OURS, REBUILT = Provenance(100, 5), Provenance(200)
+DETACH = f"REPLICAOF {detach_address.UNASSIGNED.host} 0"
+LINKED = {"master_link_status": "up", "master_replid": "ours"}
+
+
+class Site:
+    """A replica with keys, and its master."""
+
+    def __init__(self, deployment: Deployment, folder: Path) -> None:
+        self.deployment, self.folder = deployment, folder
+        self.replica, self.master = deployment.server, deployment.other
+        (folder / "files").mkdir()
+        self.conf = evolve(files(folder / "files", WRITE), dump=f"{folder}/dump.rdb", aof_file=f"{folder}/a.aof")
+        control_files.save_provenance(self.conf, OURS)
+        self.replica.info |= {"role": "slave", "master_host": OTHER.host, "master_port": str(OTHER.port)}
+        self.replica.info |= {"db0": "keys=1,expires=0", **LINKED}
+        self.new_master(OURS, "ours")
+        self.guard = OverwriteGuard(self.conf, ACCESS, deployment.write)
+
+    def new_master(self, provenance: Provenance, replid: str, *, noted_at_s: int = 1000) -> None:
+        self.master.is_up = True
+        self.master.info |= {"master_replid": replid, "server_time_usec": "1010000000", "uptime_in_seconds": "10"}
+        self.master.settings[TITLE_SETTING] = Title(provenance=ProvenanceNote(noted_at_s, provenance)).render()
+
+    async def run(self, nursery: trio.Nursery) -> None:
+        assert await self.guard.before_start(OTHER) == OTHER
+        nursery.start_soon(self.guard.run, OwnServer(self.conf, ACCESS, self.deployment.write, int(time.time())))
+        await trio.sleep(5)
+
+    async def lose_master(self) -> None:
+        self.master.is_up, self.replica.info["master_link_status"] = False, "down"
+        await trio.sleep(5)
+
+    @property
+    def stored(self) -> Provenance | None:
+        return control_files.read_provenance(self.conf)
+
+    @property
+    def kept(self) -> list[bytes]:
+        return [path.read_bytes() for path in self.folder.glob("replaced-*/files/*.incr.aof")]
+
+
+@pytest.fixture
+def site(deployment: Deployment, tmp_path: Path) -> Site:
+    return Site(deployment, tmp_path)
+
+
+@pytest.mark.parametrize("master", [REBUILT, Provenance(100, 4)])
+async def test_a_server_starts_detached_from_a_master_with_other_data(site: Site, master, autojump_clock) -> None:
+    site.new_master(master, "other")
+    assert await site.guard.before_start(OTHER) == detach_address.UNASSIGNED
+    assert site.stored == OURS and "stays detached" in site.deployment.log[0]
+
+
+async def test_a_note_that_config_rewrite_has_saved_for_another_process_is_ignored(site: Site, autojump_clock) -> None:
+    site.new_master(REBUILT, "other", noted_at_s=5)
+    assert await site.guard.before_start(OTHER) == OTHER
+
+
+async def test_a_damaged_record_still_protects_the_data(site: Site, autojump_clock) -> None:
+    (site.folder / "a.aof.provenance").write_bytes(b"\0\xff")
+    site.new_master(REBUILT, "other")
+    assert site.stored == UNRECORDED and await site.guard.before_start(OTHER) == detach_address.UNASSIGNED
+
+
+async def test_a_linked_replica_follows_the_epoch_of_its_master(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    site.new_master(later := Provenance(100, 6), "ours")
+    await trio.sleep(10)
+    assert site.stored == site.replica.title.provenance.value == later
+
+
+@pytest.mark.parametrize("link", [{"master_link_status": "down"}, {"master_last_io_seconds_ago": "9"}], ids=str)
+async def test_a_running_replica_is_detached_from_a_rebuilt_master(site: Site, nursery, link, autojump_clock) -> None:
+    await site.run(nursery)
+    site.master.is_up = False
+    site.replica.info |= link
+    await trio.sleep(60)
+    site.new_master(REBUILT, "other")
+    await trio.sleep(0.25)
+    assert DETACH in site.replica.commands and site.stored == OURS
+
+
+async def test_a_replica_reconnects_to_its_own_master_and_keeps_no_links(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    await site.lose_master()
+    assert list(site.folder.glob("*.pinned"))
+    site.new_master(OURS, "restarted")
+    await trio.sleep(5)
+    assert DETACH not in site.replica.commands and not list(site.folder.glob("*.pinned")) and not site.kept
+
+
+async def test_an_empty_replica_is_not_detached(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    await site.lose_master()
+    del site.replica.info["db0"]
+    site.new_master(REBUILT, "other")
+    await trio.sleep(5)
+    site.replica.info |= LINKED | {"master_replid": "other"}
+    await trio.sleep(5)
+    assert DETACH not in site.replica.commands and site.stored == REBUILT and not site.kept
+
+
+@pytest.mark.parametrize("has_crashed", [False, True])
+async def test_a_replica_that_wins_the_race_leaves_its_files(site: Site, has_crashed, autojump_clock) -> None:
+    async with trio.open_nursery() as nursery:
+        await site.run(nursery)
+        await site.lose_master()
+        for path in site.folder.glob("files/*.incr.aof"):
+            path.unlink()
+        site.replica.info |= LINKED | {"master_replid": "other"}
+        site.new_master(REBUILT, "other")
+        await trio.sleep(0 if has_crashed else 5)
+        nursery.cancel_scope.cancel()
+    await OverwriteGuard(site.conf, ACCESS, site.deployment.write).before_start(detach_address.UNASSIGNED)
+    assert site.kept == [WRITE] and "Its previous files are in" in site.deployment.log[0]
+
+
+async def test_an_operator_can_attach_a_detached_server(site: Site, nursery, autojump_clock) -> None:
+    site.new_master(REBUILT, "other")
+    await site.guard.before_start(OTHER)
+    site.replica.info["master_link_status"] = "down"
+    nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
+    await trio.sleep(30)
+    site.replica.info |= LINKED | {"master_replid": "other"}
+    await trio.sleep(5)
+    assert DETACH not in site.replica.commands and site.stored == REBUILT
+
+
+async def test_the_source_of_an_import_gets_no_password(site: Site, nursery, autojump_clock) -> None:
+    await site.guard.before_start(detach_address.UNASSIGNED)
+    site.replica.settings[TITLE_SETTING] = Title(migration=Migration(1, Stage.COPYING, str(OTHER))).render()
+    nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
+    await trio.sleep(30)
+    assert not site.master.commands
+
+
+async def test_a_master_that_cannot_report_its_provenance_records_none(site: Site, nursery, autojump_clock) -> None:
+    await site.guard.before_start(detach_address.UNASSIGNED)
+    site.replica.info |= {"role": "master", "master_port": "0"}
+    site.replica.errors = {"CONFIG": "NOPERM no"}
+    nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
+    await trio.sleep(30)
+    assert site.stored is None and len(site.deployment.log) == 1

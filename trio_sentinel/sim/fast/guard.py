@@ -1,0 +1,80 @@
+"""The overwrite guard of ``serve`` for a simulated server. The rules are those of ``serve/provenance.py``.
+
+It looks once a second, which is half as often as the real one, and always wins its race with a reconnecting replica.
+"""
+
+from __future__ import annotations
+
+from attrs import Factory, define
+
+from trio_sentinel.model.records.provenance import Conflict, Provenance, ProvenanceNote, conflict
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve import provenance
+from trio_sentinel.serve.provenance import Claim
+from trio_sentinel.sim.fast.persistence import Persistence
+from trio_sentinel.sim.fast.server import FakeServer
+
+FIRST = Provenance(1)
+"""That of the servers with which a simulation begins."""
+
+
+@define(eq=False)
+class Guard:
+    """It stands for the record on the server's disk too."""
+
+    server: FakeServer
+    claim: Claim = Factory(lambda self: _running(self.server), takes_self=True)
+    allowed: Address | None = None
+    """The master that a command has only just given the server."""
+
+    @property
+    def reported(self) -> Provenance | None:
+        """None without an append-only file."""
+        return self.claim.reported if self.server.disk.mode is Persistence.AOF else None
+
+    @property
+    def note(self) -> ProvenanceNote | None:
+        return self.reported and ProvenanceNote(self.server.started_at_ms // 1000, self.reported)
+
+    def start(self, *, is_master: bool) -> None:
+        """The server is about to start from its file."""
+        file, self.allowed = self.server.disk.file, None
+        self.claim = provenance.starting(
+            self.claim.stored,
+            has_files=file is not None,
+            has_keys=file is not None and file.data.keys > 0,
+            is_master=is_master,
+            is_forced=False,
+            now_us=self._now_us,
+        )
+
+    def look(self, master: Guard | None) -> None:
+        """`master` is that of the server's master, if that answers and runs under ``serve``."""
+        server = self.server
+        if server.master is None:
+            has_copied = server.stream.former is not None and server.stream.former[1] > 1
+            is_followed = any(feed.replica.link_up for feed in server.feeds.values())
+            self.claim = provenance.as_master(
+                self.claim, has_copied=has_copied, is_followed=is_followed, now_us=self._now_us
+            )
+            return
+        self.claim = provenance.as_replica(self.claim)
+        if master is not None and server.link_up and master.server.replid == server.replid:
+            self.claim = provenance.linked(self.claim, master.reported)
+        if master is None or self.conflict(master) is None:
+            self.allowed = None
+
+    def conflict(self, master: Guard) -> Conflict | None:
+        """Why the server must not connect to that master."""
+        server, other = self.server, master.server
+        if not server.data.all_keys or server.replid in (other.replid, other.replid2):
+            return None
+        return conflict(self.reported, master.reported)
+
+    @property
+    def _now_us(self) -> int:
+        return 1000 * self.server.world.now_ms + FIRST.deployment + 1
+
+
+def _running(server: FakeServer) -> Claim:
+    return Claim(stored=FIRST, reported=FIRST, is_master=server.master is None)
