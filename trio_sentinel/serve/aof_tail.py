@@ -5,8 +5,8 @@ not mapped into memory, because a read error would then kill this process with S
 
 The sentinels order servers by that count. So it must be equal for all servers at one place in the master's stream, and
 grow with each transaction that changes data. A file is no copy of the stream: a server appends what has changed its own
-memory. `_is_replicated` leaves out the difference. It cannot recognise the writes of a replica that is writable or
-evicts keys itself, so ``doctor`` warns about those.
+memory. `_Transaction` leaves out the difference, which ``tests/real/test_counts.py`` checks for every command. It
+cannot recognise the writes of a replica that is writable or evicts keys itself, so ``doctor`` warns about those.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from trio_sentinel.serve.aof_commands import Damaged, Truncated, read_command
 from trio_sentinel.serve.data_files import incremental_paths
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
-from trio_sentinel.wire.replication_stream import Words, is_marker_command
+from trio_sentinel.wire.replication_stream import Words, encoded, is_marker_command
 
 TIMEOUT_S: Final = 5.0
 """After this much CPU time, the server starts without a count. Waiting for the disk is free, because the server is
@@ -38,6 +38,10 @@ MAX_CANDIDATES: Final = 8
 """What looks like the last marker may be in an unfinished transaction, or inside a client's value."""
 STORED_READS: Final = frozenset({b"PFCOUNT"})
 """Reads that cache their result in the key. The server that answers one appends it to its file, even a replica."""
+REMOVALS: Final = frozenset({b"DEL", b"UNLINK", b"HDEL", b"HPEXPIREAT"})
+"""A master may store these for more than exists, and a replica drops or shortens them. For example, Valkey follows the
+HDEL of a hash's last expired field with an UNLINK."""
+LEAST_REMOVAL_BYTES: Final = len(encoded((b"DEL", b"")))
 _SET_MARKER: Final = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(marker.KEY), marker.KEY.encode())
 
 
@@ -106,7 +110,7 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
     the marker has no EXEC."""
     position: Position | None = None
     total, replicated, in_transaction, start = 0, 0, marker_at is not None, marker_at or 0
-    applied = None if in_transaction else Tail(None, 0, 0)
+    applied, transaction = None if in_transaction else Tail(None, 0, 0), _Transaction()
     for path in paths:
         is_last = path == paths[-1]
         for words, size in _commands(path, start, checkpoint, may_be_cut=is_last):
@@ -117,11 +121,12 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
                 in_transaction = not in_transaction
             elif is_marker_command(words):
                 if name == b"SET":  # eviction deletes only the key, and the count goes on
-                    position, total, replicated = marker.parse(words[2]), 0, 0
+                    position, total, replicated, transaction = marker.parse(words[2]), 0, 0, _Transaction()
             elif name != b"SELECT":
                 total += size
-                replicated += size * _is_replicated(name)
+                transaction.add(name, size)
             if not in_transaction:
+                replicated += transaction.end()
                 applied = Tail(position, total, replicated)
                 if marker_at is None and total >= MAX_UNMARKED_BYTES:
                     return applied
@@ -133,9 +138,24 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
     return None if applied.marker is None and marker_at is not None else applied
 
 
-def _is_replicated(name: bytes) -> bool:
-    """Whether a command in one server's file is also in that of every other server with the same data."""
-    return name not in STORED_READS
+class _Transaction:
+    """The bytes of a transaction, or of a single command, that are in the file of every server that has applied it.
+
+    `REMOVALS` add nothing to other writes, because no file has only a part of a transaction. Alone they count as the
+    shortest one, so that a file which lacks a deletion never ties with one that has it."""
+
+    def __init__(self) -> None:
+        self._written = self._least = 0
+
+    def add(self, name: bytes, size: int) -> None:
+        if name in REMOVALS:
+            self._least = LEAST_REMOVAL_BYTES
+        elif name not in STORED_READS:
+            self._written += size
+
+    def end(self) -> int:
+        count, self._written, self._least = self._written or self._least, 0, 0
+        return count
 
 
 def _commands(

@@ -4,7 +4,7 @@ A server that finds a part of a command truncates its file there, but keeps the 
 next EXEC completes that half transaction in the file, and the following start applies it.
 
 The files are parsed from their first byte, because a client's value can look like any command. Only what reaches the
-end of the file unfinished is cut off, which no server could apply. The server itself refuses other damage.
+end of the file unfinished is removed, which no server could apply. The server itself refuses other damage.
 """
 
 from __future__ import annotations

@@ -218,6 +218,19 @@ def test_eviction_of_the_marker_is_announced_unless_serve_reads_the_files(note: 
     assert codes(preflight.about_durable_mode(MM, servers, 1)) == found
 
 
+def about_files(**changes) -> list[preflight.Finding]:
+    reading = replace(MASTER.reading, has_config_file=True, good_replicas=2)
+    server = evolve(MASTER, **{"reading": reading, "profile": Profile(appendonly=True), "config": {}} | changes)
+    return list(preflight.about_durable_mode(MM, [server], 1))
+
+
+@pytest.mark.parametrize("name", ["replica-read-only", "replica-ignore-maxmemory"])
+def test_a_server_that_would_write_as_a_replica_is_announced(name: str) -> None:
+    (found,) = about_files(config={name: "no"})
+    assert (found.level, found.code) == ("warning", "own-writes") and f"{name} no" in found.text
+    assert not about_files(config={name: "yes"}) + about_files(config={name: "no"}, profile=Profile(appendonly=False))
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

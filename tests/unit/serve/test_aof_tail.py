@@ -55,6 +55,24 @@ def test_a_read_that_a_replica_has_stored_does_not_advance_its_position(tmp_path
     assert found.size == len(WRITE) + 2 * len(stream("PFCOUNT a")) * reads.upper().count("PFCOUNT"), "as in 0.4.0"
 
 
+@pytest.mark.parametrize(
+    ("on_master", "on_replica"),
+    [
+        ("MULTI,HDEL h f,UNLINK h,EXEC", "HDEL h f"),
+        ("MULTI,HDEL h none,SET a 1,EXEC", "SET a 1"),
+        ("MULTI,DEL p,PFCOUNT p,EXEC", "DEL p"),
+        ("HPEXPIREAT h 9 FIELDS 2 f none", "HPEXPIREAT h 9 FIELDS 1 f"),
+        ("UNLINK a", "UNLINK a"),
+    ],
+)
+def test_a_transaction_counts_the_same_in_every_file(tmp_path: Path, on_master: str, on_replica: str) -> None:
+    before = marked(FIRST) + stream("HDEL a f")
+    without, own, copied = (
+        read_tail(files(tmp_path, before + one)) for one in (b"", stream(on_master), stream(on_replica))
+    )
+    assert without.replicated < own.replicated == copied.replicated <= copied.size
+
+
 @pytest.mark.parametrize("chunk_bytes", [7, 1000])
 @pytest.mark.parametrize(
     "last",
@@ -144,7 +162,7 @@ def test_the_marker_is_found_at_any_place_in_a_chunk(tmp_path: Path, monkeypatch
 
 def test_a_deletion_of_other_keys_with_the_marker_is_a_write(tmp_path: Path) -> None:
     write = stream(f"DEL {KEY} a")
-    assert read_tail(files(tmp_path, marked(FIRST) + write)) == tail(FIRST, len(write))
+    assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write), aof_tail.LEAST_REMOVAL_BYTES)
 
 
 def test_a_file_that_the_manifest_no_longer_lists_can_be_counted(tmp_path: Path) -> None:

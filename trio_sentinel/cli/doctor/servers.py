@@ -24,7 +24,7 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.diagnosis.preflight import NO_INFO, OUTPUT_BUFFER_LIMIT, Login, Server
+from trio_sentinel.model.diagnosis.preflight import KEEP_REPLICAS_PASSIVE, NO_INFO, OUTPUT_BUFFER_LIMIT, Login, Server
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Profile, read_profile
 from trio_sentinel.model.records.title import TITLE_SETTING
@@ -66,6 +66,7 @@ ASKED: Final = (
     "appendfsync",
     "repl-diskless-sync",
     "repl-diskless-sync-delay",
+    *KEEP_REPLICAS_PASSIVE,
     OUTPUT_BUFFER_LIMIT,
     TITLE_SETTING,
 )

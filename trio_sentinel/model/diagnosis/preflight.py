@@ -32,6 +32,8 @@ BACKLOG_S: Final = 10
 """The backlog should hold the writes of this many seconds. The advice is twice that, because the rate varies."""
 OUTPUT_BUFFER_LIMIT: Final = "client-output-buffer-limit"
 _REPLICA_LIMITS: Final = re.compile(r"(?:slave|replica) ([0-9]{1,20}) ([0-9]{1,20}) ([0-9]{1,20})")
+KEEP_REPLICAS_PASSIVE: Final = ("replica-read-only", "replica-ignore-maxmemory")
+"""With ``no``, a replica appends changes of its own to its file."""
 SWITCHOVER_NEEDS: Final = ("FAILOVER", "CLIENT PAUSE", "CLIENT UNPAUSE")
 SALVAGE_NEEDS: Final = ("PSYNC", "CLIENT PAUSE", "CLIENT UNPAUSE")
 
@@ -335,6 +337,7 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
     for profile in (server.profile for server in reached if server.is_master):
         if file_starts.may_lose_marker(profile, [one.profile for one in reached], titles):
             yield finding("warning", master.name, because(Code.EVICTS_MARKER, policy=profile.eviction_policy))
+    yield from (finding("warning", master.name, one) for one in _about_files(reached))
     if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
     if tools := [tool.host for server in reached if server.is_master for tool in server.reading.readers]:
@@ -348,6 +351,14 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
         )
     elif count == replicas:
         yield finding("warning", master.name, because(Code.NO_SPARE_REPLICA, needed=replicas))
+
+
+def _about_files(servers: Sequence[Server]) -> Iterator[Reason]:
+    """What makes an append-only file differ from the master's data. Any server can become a replica."""
+    logging = [one for one in servers if one.profile.appendonly]
+    for name in KEEP_REPLICAS_PASSIVE:
+        if writing := [str(one.address) for one in logging if (one.config or {}).get(name) == "no"]:
+            yield because(Code.OWN_WRITES, setting=f"{name} no", servers=", ".join(writing))
 
 
 def _syncs_immediately(server: Server) -> bool:

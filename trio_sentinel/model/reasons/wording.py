@@ -710,6 +710,10 @@ class Code(enum.Enum):
         "At the current {rate} of writes a second, the replication backlog lasts only {seconds} s on {addresses}. "
         "After a longer interruption, replicas need a full resynchronisation",
         "Set repl-backlog-size to at least {needed}mb on every server")
+    OWN_WRITES = ("own-writes",
+        "With {setting}, {servers} can write as a replica. After a restart that counts as data from the master, so a "
+        "lagging replica can be promoted, and confirmed writes lost",
+        "Remove that setting from the server's configuration, and restart it")
     SMALL_OUTPUT_BUFFER = ("small-output-buffer",
         "A full resynchronisation may never finish. By the last snapshot it takes about {seconds} s, and the current "
         "{rate} of writes a second would exceed the replicas' output buffer limit on {addresses}",
