@@ -62,6 +62,7 @@ from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
 from trio_sentinel.serve.timing import REPLACED_S
 from trio_sentinel.serve.torn_tail import cut_torn_tail
+from trio_sentinel.serve.vector_sets import options_for_loading
 from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -135,6 +136,7 @@ class Supervisor:
                 with self._preparing:
                     self._not_restored = await self._restore(sentinels)
                     master = await self._prepare(sentinels)
+                    options = await options_for_loading(plan.words, plan.conf, self._log)
                     notes = await self._note_start(is_master=master is None)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
@@ -145,7 +147,7 @@ class Supervisor:
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
-                words = with_master(plan.words, master, plan.conf, notes)
+                words = with_master(with_options(plan.words, options), master, plan.conf, notes)
                 self._server = server = await start_server(words, self._stdin)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))

@@ -132,6 +132,18 @@ def test_half_a_transaction_is_not_applied_at_any_later_start(lab: Lab, flavour:
     assert server.ask("GET", "a") == "1"
 
 
+@pytest.mark.long
+def test_a_server_loads_the_vectors_that_were_added_in_a_thread(lab: Lab, flavour: Flavour) -> None:
+    if flavour.is_valkey or flavour.release < (8, 0):
+        pytest.skip("only Redis 8 has vector sets")
+    server = served_replica(lab, flavour)
+    server.ask("REPLICAOF", "NO", "ONE")
+    for element in "ab":
+        server.ask("VADD", "points", "VALUES", 2, 1, 0, element, "CAS")
+    title_after_restart(lab, server)
+    assert server.ask("VCARD", "points") == 2
+
+
 def test_a_later_process_writes_a_higher_marker_at_a_lower_offset(lab: Lab, flavour: Flavour) -> None:
     (server,) = served_servers(lab, "appendonly yes", "appendfsync always", count=1, flavour=flavour)
     server.spawn()
