@@ -14,9 +14,10 @@ from contextlib import closing, suppress
 import trustme
 
 from tests.lab.cluster import events
-from tests.lab.cluster.images import BEFORE_DISCOVERY, CHART, FIRST_RELEASE, LAST_RELEASE, chart_of
+from tests.lab.cluster.images import BEFORE_DISCOVERY, BEFORE_PROVENANCE, CHART, FIRST_RELEASE, LAST_RELEASE, chart_of
 from tests.lab.cluster.release import Release, expect, kill_in, run, wait_until
 from tests.lab.cluster.stock import StockRelease
+from tests.lab.harness.waiting import Wrong
 from trio_sentinel.adapters.system import VERSION
 
 KEYS = 4000
@@ -48,6 +49,27 @@ def _is_locked_out(connect: Callable[[], object]) -> bool:
 
 def _wait_log(shop: Release, pod: str, text: str) -> None:
     wait_until(lambda: text in shop.kubectl("logs", pod), f"the log of {pod} has {text!r}")
+
+
+def _empty(shop: Release, claim: str) -> None:
+    for path in shop.volume(claim).iterdir():
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+def _scale(shop: Release, count: int) -> None:
+    shop.kubectl("scale", "statefulset", "shop-server", "shop-sentinel", f"--replicas={count}")
+
+
+def _lose_volumes(shop: Release, count: int) -> None:
+    """All pods stop. The first `count` servers and sentinels lose their volumes, and run alone for a while."""
+    shop.install()
+    _fill(shop)
+    _scale(shop, 0)
+    shop.wait_gone()
+    for number in range(count):
+        _empty(shop, f"data-{SERVERS[number]}")
+        _empty(shop, f"state-{SENTINELS[number]}")
+    _scale(shop, count)
 
 
 def rotate_password(shop: Release) -> None:
@@ -133,13 +155,42 @@ def empty_master_first(shop: Release) -> None:
     with shop.writing():
         shop.kubectl("scale", "statefulset", "shop-server", "--replicas=0")
         shop.wait_gone("server")
-        for path in shop.volume("data-shop-server-0").iterdir():
-            shutil.rmtree(path) if path.is_dir() else path.unlink()
+        _empty(shop, "data-shop-server-0")
         shop.kubectl("scale", "statefulset", "shop-server", "--replicas=1")
         time.sleep(15)
         shop.kubectl("scale", "statefulset", "shop-server", "--replicas=3")
         shop.settle()
     _expect_keys(shop)
+
+
+def lose_first_volumes(shop: Release) -> None:
+    """The master and its sentinel lose their volumes, and come back before the others."""
+    _lose_volumes(shop, 1)
+    _wait_log(shop, SERVERS[0], "Waiting for more sentinels")
+    _scale(shop, 2)
+    time.sleep(15)
+    _scale(shop, 3)
+    shop.settle()
+    _expect_keys(shop)
+
+
+def lose_most_volumes(shop: Release) -> None:
+    """Two servers and two sentinels lose their volumes, and begin a new deployment before the only copy returns."""
+    _lose_volumes(shop, 2)
+    wait_until(lambda: shop.ask("SET", "new", "deployment"), "the new deployment accepts writes")
+    _scale(shop, 3)
+
+    def is_reported() -> bool:
+        try:
+            shop.command("status")
+        except Wrong as error:
+            return "erase its data" in " ".join(str(error).split())
+        return False
+
+    wait_until(is_reported, "status reports the conflict")
+    time.sleep(30)
+    with closing(shop.clients.server(shop.pods("server")[SERVERS[2]]["status"]["podIP"])) as third:
+        expect(len(third.ask("KEYS", "k*")) == KEYS, "the third server has all keys")
 
 
 def partitioned_master(shop: Release) -> None:
@@ -405,6 +456,24 @@ def upgrade_from_last_release(shop: Release) -> None:
     _upgrade_and_roll_back(shop, f"image.tag={VERSION}")
 
 
+def upgrade_without_provenance(shop: Release) -> None:
+    """A release of 0.4.0 is upgraded, rolled back and upgraded again. Its data then has a provenance."""
+    shop.install(f"setup={shop.setup},image.tag={BEFORE_PROVENANCE}", chart=chart_of(shop.place, BEFORE_PROVENANCE))
+    with shop.writing("upgrade"):
+        shop.change(f"image.tag={VERSION}")
+    with shop.writing("rollback"):
+        shop.helm("rollback", "shop", "1")
+        shop.settle()
+    with shop.writing("upgrade again"):
+        shop.change(f"image.tag={VERSION}")
+    shop.expect_healthy()
+
+    def records() -> set[str]:
+        return {(shop.volume(f"data-{name}") / "appendonly.aof.provenance").read_text() for name in SERVERS}
+
+    wait_until(lambda: len(records()) == 1 and "null" not in records(), "all servers have the same provenance")
+
+
 def _upgrade_and_roll_back(shop: Release, image: str) -> None:
     def tags() -> set[str]:
         return {one["spec"]["containers"][0]["image"].rpartition(":")[2] for one in shop.pods("sentinel").values()}
@@ -542,7 +611,8 @@ CASES: dict[str, Callable[[Release], None]] = {
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
         *(partitioned_master, silent_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
         *(render_twice, scale_down_with_tls, scale_to_one, change_setup, starve_sentinels),
-        *(upgrade_from_first_release, upgrade_from_last_release),
+        *(lose_first_volumes, lose_most_volumes),
+        *(upgrade_from_first_release, upgrade_from_last_release, upgrade_without_provenance),
         *(sentinel_client, frozen_serve, enable_discovery),
         *(enable_authentication, restore_backup, migrate, other_values),
     )

@@ -25,6 +25,8 @@ FIRST_RELEASE, LAST_RELEASE = "6f253960", "b1a527cf"
 """The commits with chart 0.1.0, and with the last chart that has no value ``setup``."""
 BEFORE_DISCOVERY = "35c06b34"
 """Release 0.3.0, which has the relay but no discovery port."""
+BEFORE_PROVENANCE = "5ea1a5d4"
+"""Release 0.4.0."""
 PATH = "PATH=/usr/local/bin:/bin"
 OURS = {"Entrypoint": ["trio-sentinel"], "User": "65532:65532", "Env": [PATH.replace("=", "=/opt/trio-sentinel/bin:")]}
 TOOLS = ("sh", "cat", "cp", "cut", "grep", "head", "id", "ls", "mv", "seq", "sleep", "tar", "test", "timeout", "tr")

@@ -16,7 +16,13 @@ from typing import Any
 from tests.lab.cluster.cases import CASES, LARGE
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 from tests.lab.cluster.events import CLUSTER_WIDE, EVENTS
-from tests.lab.cluster.images import BEFORE_DISCOVERY, LAST_RELEASE, make_first_release, make_runtime_of
+from tests.lab.cluster.images import (
+    BEFORE_DISCOVERY,
+    BEFORE_PROVENANCE,
+    LAST_RELEASE,
+    make_first_release,
+    make_runtime_of,
+)
 
 SETUPS = ("available", "durable")
 USUAL = ("delete-master", "kill-server")
@@ -65,6 +71,8 @@ def run(given: argparse.Namespace) -> int:
                 cluster.load(make_runtime_of(place, LAST_RELEASE))
             if "enable-discovery" in names:
                 cluster.load(make_runtime_of(place, BEFORE_DISCOVERY))
+            if "upgrade-without-provenance" in names:
+                cluster.load(make_runtime_of(place, BEFORE_PROVENANCE))
             results += _play(cluster, names, setups, options, min(given.jobs, MAX_JOBS))
             if given.times > 1:
                 measured = [one for one in results if one["name"] in EVENTS]

@@ -425,7 +425,7 @@ def _positions_frozen(s: Situation, event: e.PositionsFrozen) -> Iterator[Effect
     assert master.failover is not None
     is_rescue = master.failover.order is not None and master.failover.order.rescue
     for known in (s.server(master, address).durability for address in event.servers):
-        known.compared_in, known.given_up_in = master.failover.epoch, master.failover.epoch if is_rescue else None
+        known.compared_in, known.passed_over_in = master.failover.epoch, master.failover.epoch if is_rescue else None
     return iter(())
 
 

@@ -17,7 +17,7 @@ from trio_sentinel.model.values import Address, Role
 def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bool:
     """Whether `server` may lose its data to `to`. In durable mode, that waits until both have reported their notes."""
     observed, target = s.server(master, server), s.server(master, to)
-    if _has_nothing_to_lose(observed, target) or _is_given_up(master, observed):
+    if _has_nothing_to_lose(observed, target) or _is_passed_over(master, observed):
         return True
     are_read = all(one.durability.settings_are_current or one.durability.settings_error for one in (observed, target))
     return (are_read or not s.confirmations(master)) and conflict(s, master, server, to) is None
@@ -26,7 +26,7 @@ def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bo
 def conflict(s: Situation, master: Master, server: Address, to: Address) -> Conflict | None:
     """Why `server` is kept from copying `to`."""
     observed, target = s.server(master, server), s.server(master, to)
-    if _has_nothing_to_lose(observed, target) or _is_given_up(master, observed):
+    if _has_nothing_to_lose(observed, target) or _is_passed_over(master, observed):
         return None
     return provenance.conflict(_provenance_of(observed), _provenance_of(target))
 
@@ -51,12 +51,12 @@ def _has_nothing_to_lose(observed: ServerObservation, target: ServerObservation)
     return is_empty or (observed.replid is not None and observed.replid in (target.replid, target.replid2))
 
 
-def _is_given_up(master: Master, observed: ServerObservation) -> bool:
+def _is_passed_over(master: Master, observed: ServerObservation) -> bool:
     """Whether an operator's rescue, which this sentinel leads or has led, has preferred other data to this server's."""
     running = master.failover
     if running is not None:
         return running.order is not None and running.order.rescue
-    return observed.durability.given_up_in == master.config_epoch
+    return observed.durability.passed_over_in == master.config_epoch
 
 
 def _provenance_of(observed: ServerObservation) -> Provenance | None:
