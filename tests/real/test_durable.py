@@ -206,6 +206,17 @@ def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None
     lab.wait_event(sentinels[0], "+switch-master")
 
 
+def test_doctor_names_what_makes_a_file_differ_from_the_masters_data(lab: Lab) -> None:
+    servers, sentinels = fenced(lab, DEFAULT)
+    with_files(lab, servers)
+    servers[1].configure({"replica-read-only": "no"})
+    has_faulty_replay = not DEFAULT.is_valkey and DEFAULT.release >= (7, 4)
+    with contextlib.suppress(redis.ResponseError):  # older servers lack the command
+        servers[0].ask("EVAL", "redis.call('HSET', 'h', 'f', 1) redis.call('HEXPIRE', 'h', 900, 'FIELDS', 1, 'f')", 0)
+    codes = {one["code"] for one in run("doctor", str(sentinels[0].conf_path), "--json")["findings"]}
+    assert "own-writes" in codes and ("field-expiry" in codes) == has_faulty_replay
+
+
 def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
     """Silence looks like a partition. Before and after it, the same request gets the address."""
     (master, *replicas), (alone, *others) = fenced(lab, DEFAULT)

@@ -231,6 +231,12 @@ def test_a_server_that_would_write_as_a_replica_is_announced(name: str) -> None:
     assert not about_files(config={name: "yes"}) + about_files(config={name: "no"}, profile=Profile(appendonly=False))
 
 
+@pytest.mark.parametrize("appendonly", [True, False])
+def test_expiring_hash_fields_are_at_risk_only_in_an_append_only_file(appendonly: bool) -> None:
+    servers = [evolve(one, has_expiring_fields=True, profile=Profile(appendonly=appendonly)) for one in GOOD]
+    assert codes(preflight.about_data(MM, servers)) == ["field-expiry"] * appendonly
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

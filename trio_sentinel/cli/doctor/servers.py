@@ -6,6 +6,7 @@ That never comes: the connection ends.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from itertools import product
 from typing import Any, Final
@@ -71,6 +72,7 @@ ASKED: Final = (
     TITLE_SETTING,
 )
 SNAPSHOT_TIMES: Final = ("rdb_last_bgsave_time_sec", "rdb_current_bgsave_time_sec", "aof_last_rewrite_time_sec")
+_EXPIRING_FIELDS: Final = re.compile(rb"\ndb[0-9]+:[^\r]*,subexpiry=[1-9]")
 HELLOS_S: Final = 2.5
 """Each sentinel says hello every two seconds."""
 MAX_HELLOS: Final = 10_000
@@ -114,6 +116,7 @@ async def ask_server(
         process_id=number(facts, "process_id"),
         snapshot_s=max(0, *(number(facts, name) for name in SNAPSHOT_TIMES)),
         delayed_fsyncs=number(facts, "aof_delayed_fsync"),
+        has_expiring_fields=_EXPIRING_FIELDS.search(text) is not None,
     )
     return server if reader is None else await _read_as(reader, server, settings)
 

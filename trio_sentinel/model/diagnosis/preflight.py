@@ -64,6 +64,8 @@ class Server:
     """How long its latest snapshots took, for a replica, a dump or an append-only file."""
     delayed_fsyncs: int = 0
     """How often an fsync took more than 2 s, with ``appendfsync everysec``."""
+    has_expiring_fields: bool = False
+    """Whether it reports hash fields with an expiry time the way Redis does. Valkey replays those correctly."""
 
     @property
     def is_master(self) -> bool:
@@ -232,6 +234,8 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
     if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+    if expiring := [str(one.address) for one in reached if one.has_expiring_fields and one.profile.appendonly]:
+        yield finding("warning", master.name, because(Code.FIELD_EXPIRY, servers=", ".join(expiring)))
 
 
 def about_limits(servers: Sequence[Server], *, durable: bool = False) -> Iterator[Finding]:

@@ -714,6 +714,10 @@ class Code(enum.Enum):
         "With {setting}, {servers} can write as a replica. After a restart that counts as data from the master, so a "
         "lagging replica can be promoted, and confirmed writes lost",
         "Remove that setting from the server's configuration, and restart it")
+    FIELD_EXPIRY = ("field-expiry",
+        "Hash fields have expiry times on {servers}. When Redis loads its append-only file, it can lose a field whose "
+        "expiry was extended or removed, or reset its value",
+        "Let whole keys expire instead, or do not change a field once it has an expiry time")
     SMALL_OUTPUT_BUFFER = ("small-output-buffer",
         "A full resynchronisation may never finish. By the last snapshot it takes about {seconds} s, and the current "
         "{rate} of writes a second would exceed the replicas' output buffer limit on {addresses}",
