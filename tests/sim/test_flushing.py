@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
 from tests.sim.test_durable import (
@@ -68,6 +70,24 @@ def with_rewritten_replicas():
     start(made, *servers(made)[1:])
     made.advance(20)
     return made
+
+
+@pytest.mark.parametrize("rewritten", [(1, 2), (0,)], ids=["replicas", "master"])
+def test_an_idle_master_gets_a_marker_after_a_rewrite_and_then_no_more(rewritten) -> None:
+    made = with_files(flushes=True)
+    first = servers(made)[0]
+    with mock.patch.object(FakeServer, "write", return_value=None):
+        made.advance(5)
+        before = first.data.markers
+        for number in rewritten:
+            servers(made)[number].rewrite_aof()
+        made.advance(15)
+        after = first.data.markers
+        made.advance(30)
+        assert before < after == first.data.markers
+        blackout(made)
+    start(made, *servers(made)[1:])
+    made.advance_until(lambda: has_master(made), 30)
 
 
 def with_replicas_that_lack_files():

@@ -274,6 +274,8 @@ class WriteMarker(Struct, frozen=True):
     is_promoted: bool = False
     fence: int = 0
     """For a master without replicas: its ``min-replicas-to-write``, which is lifted within the same transaction."""
+    follows_rewrite: bool = False
+    """Write it even if nothing has changed, because a server's file needs one."""
 
 
 class Repoint(Struct, frozen=True):

@@ -20,9 +20,12 @@ DATABASE: Final = 15
 PERMISSIONS: Final = f"+eval +select +get +set +del ~{KEY}"
 SERVE_NEEDS: Final = "+config|get +config|set"
 """With these permissions, ``serve`` can add a note to a running server."""
+PROMOTED: Final = "promoted"
+REWRITTEN: Final = "rewritten"
 
 # A script that has written once may go on at `maxmemory`, and DEL is always allowed. An idle master gets no marker,
-# or it would save its data forever. A promotion (ARGV[2]) raises the epoch even above that of a restored backup.
+# or it would save its data forever, unless ARGV[2] gives a reason. A promotion raises the epoch even above that of a
+# restored backup.
 WRITE: Final = f"""\
 redis.pcall('SELECT', {DATABASE})
 local function info(section, name) return string.match(redis.call('INFO', section), name .. ':(%d+)') end
@@ -33,8 +36,8 @@ local last = redis.call('GET', KEYS[1]) or ''
 local epoch = string.match(last, '^(%d+) %d+ ')
 local since, stamp = string.match(last, ' (%d+)/' .. process .. '/(.*)$')
 if not epoch or tonumber(epoch) < tonumber(ARGV[1]) then epoch = ARGV[1]
-elseif ARGV[2] then epoch = string.format('%d', epoch + 1)
-elseif since and (changes() == 0 or stamp == saved .. ':' .. changes()) then return 0 end
+elseif ARGV[2] == '{PROMOTED}' then epoch = string.format('%d', epoch + 1)
+elseif since and not ARGV[2] and (changes() == 0 or stamp == saved .. ':' .. changes()) then return 0 end
 local before = string.match(last, '^' .. epoch .. ' %d+ (%d+)/') or 0
 since = since or string.format('%d', math.max(saved, before + 1))
 local position = epoch .. ' ' .. info('replication', 'master_repl_offset') .. ' ' .. since

@@ -279,7 +279,8 @@ def read_marker(renamed: Renamed | None) -> Order:
 
 def write_marker(effect: WriteMarker, renamed: Renamed | None) -> Order:
     """Write the position marker. No client can write while the fence is lifted for it: that is one transaction."""
-    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch), *(["promoted"] if effect.is_promoted else []))
+    reason = [marker.PROMOTED] if effect.is_promoted else [marker.REWRITTEN] if effect.follows_rewrite else []
+    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch), *reason)
     if not effect.fence:
         return Order(commands(renamed, script), (Awaited.MARKED,))
     lift, restore = (("CONFIG", "SET", REQUIRED, str(replicas)) for replicas in (0, effect.fence))

@@ -156,6 +156,24 @@ def test_a_later_process_writes_a_higher_marker_at_a_lower_offset(lab: Lab, flav
     assert read_position(server.client).rank > before.rank
 
 
+def test_an_idle_master_writes_a_marker_into_its_rewritten_file(lab: Lab, flavour: Flavour) -> None:
+    (server,) = served_servers(lab, "appendonly yes", "appendfsync always", count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs")
+
+    def appended_bytes() -> int:
+        info = server.info("persistence")
+        return int(info["aof_current_size"]) - int(info["aof_base_size"])
+
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7")
+    server.ask("BGREWRITEAOF")
+    lab.wait_until(lambda: appended_bytes() == 0, "the rewrite has ended")
+    assert server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7") == 0
+    assert server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7", marker.REWRITTEN) == 1
+    assert appended_bytes() > 0
+    assert read_position(server.client).epoch == 7
+
+
 def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab, flavour: Flavour) -> None:
     user = permissions.user_line("sentinel", ["secret"], permissions.ON_SERVERS[permissions.SENTINEL])
     (server,) = served_servers(lab, user, count=1, flavour=flavour)

@@ -314,13 +314,14 @@ class Node:
         if self.master is None and self.stream.has_backlog and self.load is None:
             self._advance(Progress(self.data, self.stream.offset + size))
 
-    def write_marker(self, epoch: Epoch, *, is_promoted: bool = False) -> None:
+    def write_marker(self, epoch: Epoch, *, is_promoted: bool = False, follows_rewrite: bool = False) -> None:
         """The script in ``wire/marker.py``."""
         data, stream = self.data, self.stream
         last = -1 if data.marker is None else data.marker.epoch
         epoch = max(epoch, last + is_promoted)
         marker = Position(epoch, stream.offset, self.started_at_ms // 1000)
-        if data.marker is None or data.marker.rank[:2] != marker.rank[:2] or data.marked_at != data.offset:
+        is_due = follows_rewrite or data.marked_at != data.offset
+        if is_due or data.marker is None or data.marker.rank[:2] != marker.rank[:2]:
             size = MARKER_BYTES if stream.has_backlog else 0
             marked = data._replace(marker=marker, marked_at=data.offset, markers=data.markers + 1)
             self._advance(Progress(marked, stream.offset + size))
@@ -597,7 +598,8 @@ class Node:
 
     @property
     def _appended_bytes(self) -> int:
-        return (self.data.commands - self._rewrite.data.commands) * WRITE_BYTES
+        data, base = self.data, self._rewrite.data
+        return (data.commands - base.commands) * WRITE_BYTES + (data.markers - base.markers) * MARKER_BYTES
 
     @property
     def has_dumped(self) -> bool:

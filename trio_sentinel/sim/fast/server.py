@@ -288,7 +288,7 @@ class FakeServer(Node):
             return Delivery.BLOCKED
         lifts_fence = self.writable and self.obeys and not self.refuses_transactions
         if not self.refuses_marker and (lifts_fence if item.fence else self.accepts_deletions):
-            self.write_marker(item.epoch, is_promoted=item.is_promoted)
+            self.write_marker(item.epoch, is_promoted=item.is_promoted, follows_rewrite=item.follows_rewrite)
         if not item.fence:
             error = "NOPERM No permissions to run the 'eval' command" if self.refuses_marker else ""
             self.network.send(connection, i.MarkerWritten(item.link, error), back=True)

@@ -453,7 +453,10 @@ def _eval(client: ClientConnection, argv: Argv) -> Reply:
     if decode(argv[1]) == marker.REMOVE:
         client.server.remove_marker()
     else:
-        client.server.write_marker(int(argv[4]), is_promoted=len(argv) > 5)
+        reason = decode(argv[5]) if len(argv) > 5 else ""
+        client.server.write_marker(
+            int(argv[4]), is_promoted=reason == marker.PROMOTED, follows_rewrite=reason == marker.REWRITTEN
+        )
     return integer(1)
 
 

@@ -31,8 +31,20 @@ def write(s: Situation, master: Master, observed: ServerObservation, effects: li
     if master.failover is not None and master.failover.epoch <= master.config_epoch:
         return  # that epoch is the promoted server's. With it, the old master's file would outrank the new one's
     if not known.marker_error or s.now_ms - known.marker_written_at_ms >= REFUSED_MS:
+        servers = (s.server(master, one) for one in membership.members(master))
+        follows_rewrite = any(_lacks_marker(s, master, one, known.marker_written_at_ms) for one in servers)
         known.marker_written_at_ms = s.now_ms
-        effects.append(WriteMarker(observed.link, master.config_epoch))
+        effects.append(WriteMarker(observed.link, master.config_epoch, follows_rewrite=follows_rewrite))
+
+
+def _lacks_marker(s: Situation, master: Master, observed: ServerObservation, since_ms: Millis) -> bool:
+    """Whether a server has appended nothing to its file since a rewrite or a full resynchronisation. ``serve`` can
+    count only from a marker after the base file. Each INFO counts once, and only if a marker would reach the server."""
+    data = observed.data
+    if data is None or data.aof_bytes is None or data.aof_rewriting or data.at_ms < since_ms:
+        return False
+    is_in_stream = observed.is_configured_master or (observed.master_link_up and s.follows(observed, master.address))
+    return is_in_stream and data.aof_bytes <= data.aof_base_bytes
 
 
 def written(s: Situation, heard: i.MarkerWritten) -> None:

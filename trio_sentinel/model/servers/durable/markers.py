@@ -1,8 +1,9 @@
 """The position of a server by its marker (``wire/marker.py``), for when a restart has lost a replication offset.
 
 Each promotion writes a marker with its epoch before a client can write, and the master gets a new one with each hello
-while its data changes. All copies are prefixes of one master's stream. So the last marker of a copy, and the bytes of
-that stream's writes after it, order files and running servers alike. What is not known exactly is a range.
+while its data changes, and after each rewrite of a file. All copies are prefixes of one master's stream. So the last
+marker of a copy, and the bytes of that stream's writes after it, order files and running servers alike. What is not
+known exactly is a range.
 """
 
 from __future__ import annotations

@@ -125,9 +125,11 @@ def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
 
 
 def needs_fresh_info(master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica is asked for INFO as often as its master: until it is intact again, and while it has to pass a
-    holder that has disconnected."""
+    """Whether a replica is asked for INFO as often as its master: until it is intact again, while it has to pass a
+    holder that has disconnected, and while it rewrites its file, which then needs a marker."""
     ledger = master.ledger
+    if observed.data is not None and observed.data.aof_rewriting:
+        return True
     return not observed.durability.intact or len(ledger.out_of_sync) > len(ledger.superseded) or bool(ledger.readers)
 
 
