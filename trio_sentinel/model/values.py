@@ -242,6 +242,8 @@ class Members(Struct, frozen=True):
     """Those of `servers` whose relays fail the sender's probes ..."""
     good_relays: tuple[Address, ...] = ()
     """... and whose relays have passed the last one. The sender has no verdict on the rest."""
+    newest_replid: str | None = None
+    """The last replication ID in the sender's ledger. A sentinel that has lost its state has none."""
 
 
 class RelayAnswer(enum.Enum):

@@ -5,10 +5,10 @@ The message goes where hellos go. It has too many commas for one, so stock senti
 
 from __future__ import annotations
 
-from operator import attrgetter
 from typing import Annotated, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from trio_sentinel.model.settings import MOST_CONFIRMATIONS
 from trio_sentinel.model.values import Address, Members, RunId
@@ -29,17 +29,17 @@ class _Message(msgspec.Struct, omit_defaults=True):
     answering: list[_Server] = []
     bad_relays: list[_Server] = []
     good_relays: list[_Server] = []
+    newest_replid: Annotated[str, msgspec.Meta(max_length=64)] | None = None
 
 
-_lists: Final = attrgetter("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
+_LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    lists = ([*map(str, servers)] for servers in _lists(members))
-    return _MESSAGE + msgspec.json.encode(
-        _Message(members.sender, encode(members.master), members.confirmations, *lists)
-    )
+    told = _Message(members.sender, encode(members.master), members.confirmations, [])
+    fields = {name: [*map(str, getattr(members, name))] for name in _LISTS}
+    return _MESSAGE + msgspec.json.encode(replace(told, **fields, newest_replid=members.newest_replid))
 
 
 def in_message(payload: bytes) -> Members | None:
@@ -50,5 +50,5 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    lists = (tuple(filter(None, map(Address.read, texts))) for texts in _lists(told))
-    return Members(RunId(told.sender), decode(told.master), told.confirmations, *lists)
+    members = Members(RunId(told.sender), decode(told.master), told.confirmations, (), newest_replid=told.newest_replid)
+    return replace(members, **{name: tuple(filter(None, map(Address.read, getattr(told, name)))) for name in _LISTS})

@@ -11,6 +11,7 @@ from tests.unit.model.durable_views import (
     NEW,
     NOW,
     OLD_MARKER,
+    OTHER,
     TOOL,
     UNREAD,
     A,
@@ -27,6 +28,7 @@ from tests.unit.model.durable_views import (
     silent,
     wiped,
 )
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.servers.durable import (
     holders,
@@ -187,3 +189,34 @@ def test_a_refusal_lists_the_servers_to_bring_back() -> None:
     assert refusal(gone(), gone(), wiped(), running(), running()) == (f"{A}, {B} (not caught up)", "2", "3", True)
     assert refusal(running(), gone(), running(), readers=(TOOL,)) == (f"{A}, {TOOL}", "2", "3", False)
     assert refusal(gone(), w=1) == (str(M), "0", "1", True)
+
+
+# ---------------------------------------------------------------- new disks
+
+
+@pytest.mark.parametrize(
+    ("master", "newest_replid", "expected"),
+    [
+        pytest.param(flushed(), NEW, M, id="its flushed file"),
+        pytest.param(running(), NEW, M, id="its memory"),
+        pytest.param(flushed(), None, Code.MISSING_REPLICA, id="the peer has lost its state"),
+        pytest.param(flushed(), OTHER, Code.MISSING_REPLICA, id="the peer has seen another master"),
+        pytest.param(flushed(marker=OLD_MARKER), NEW, Code.MISSING_REPLICA, id="an older file"),
+        pytest.param(wiped(aof_bytes=88), NEW, Code.MISSING_REPLICA, id="a new disk"),
+    ],
+)
+def test_the_masters_own_data_stands_in_for_an_emptied_replica(master, newest_replid, expected) -> None:
+    view = View(master, wiped(aof_bytes=88), silent()).with_report(M, A, B, newest_replid=newest_replid)
+    assert view.result == expected
+
+
+def test_it_does_not_stand_in_for_a_missing_replica_or_one_that_has_only_restarted() -> None:
+    for other in (silent(), dump(replid=OTHER), wiped()):
+        view = View(flushed(), other, silent()).with_report(M, A, B, newest_replid=NEW)
+        assert view.result is Code.MISSING_REPLICA
+
+
+def test_a_new_sentinel_does_not_choose_an_empty_master_before_it_knows_the_other_servers() -> None:
+    assert View(wiped(), w=1, entries=()).result is Code.MISSING_REPLICA
+    assert View(wiped(), w=1, entries=()).with_report(M, A, B).result is Code.MISSING_REPLICA
+    assert View(wiped(), w=1, entries=()).with_report(M).result == M, "no replica has ever joined"

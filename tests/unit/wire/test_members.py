@@ -9,7 +9,14 @@ from trio_sentinel.wire import members, readings
 
 SERVERS = Address("10.0.0.1", 6379), Address("::1", 7000)
 TOLD = Members(
-    RunId("a" * 40), 'caf\udce9, "x"', 2, SERVERS, superseded=SERVERS[1:], returning=SERVERS[1:], answering=SERVERS[:1]
+    RunId("a" * 40),
+    'caf\udce9, "x"',
+    2,
+    SERVERS,
+    superseded=SERVERS[1:],
+    returning=SERVERS[1:],
+    answering=SERVERS[:1],
+    newest_replid="b" * 40,
 )
 
 

@@ -35,6 +35,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
         holders.answering(s, master),
         relays.failing(s, master),
         relays.passing(s, master),
+        master.ledger.newest,
     )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)

@@ -83,7 +83,8 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     assert master.address in known, "the master is never superseded"
 
     # 1. Each confirmed write must have reached a server that answers.
-    if not detached or not rule.may_choose(counted, replicas, waited=holders.may_be_given_up(s, master, known)):
+    are_enough = rule.may_choose(counted, replicas, waited=holders.may_be_given_up(s, master, known))
+    if not (detached and are_enough and membership.is_informed(s, master)):
         return Choice(None, holders.too_few(s, master, known))
 
     # 2. More than W others could be a master and its replicas, whatever data they have.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from trio_sentinel.model.observations import ServerObservation
@@ -25,11 +25,34 @@ def conditions(s: Situation, master: Master, detached: Collection[Address]) -> d
     """What is known of each server that may have a confirmed write which the others lack."""
     unseen = (one for one in master.replicas if _may_have_confirmed_unseen(s, master, one, detached))
     holders = [*membership.all_holders(s, master), *unseen]
-    found = {one: _condition(s, master, one, detached) for one in holders}
+    found = _conditions_of(s, master, holders, detached)
     replicas = s.confirmations(master)
     if rule.need_superseded(counted(found, replicas), replicas):
-        return {one: _condition(s, master, one, detached) for one in membership.everyone(s, master)}
+        return _conditions_of(s, master, membership.everyone(s, master), detached)
     return found
+
+
+def _conditions_of(
+    s: Situation, master: Master, servers: Iterable[Address], detached: Collection[Address]
+) -> dict[Address, Holder]:
+    """Whatever a replica with a new disk has confirmed went through the master. So next to the master's own data it is
+    no holder, unless it may have followed a successor."""
+    found = {one: _condition(s, master, one, detached) for one in servers}
+    at_master = s.server(master)
+    is_own = at_master.durability.intact or markers.is_current(s, master, at_master)
+    if not (is_own and found[master.address] in (Holder.INTACT, Holder.FROM_FILE)):
+        return found
+    damaged = (one for one, its in found.items() if its is Holder.DAMAGED and one in detached)
+    emptied = [one for one in damaged if _has_new_disk(s, master, s.server(master, one))]
+    if not (emptied and membership.is_last_master(s, master)):
+        return found
+    return {one: its for one, its in found.items() if one not in emptied}
+
+
+def _has_new_disk(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Without an append-only file, a mere restart can empty a server."""
+    data = observed.data
+    return data is not None and data.aof_bytes is not None and membership.is_blank(s, master, observed)
 
 
 def _may_have_confirmed_unseen(s: Situation, master: Master, address: Address, detached: Collection[Address]) -> bool:

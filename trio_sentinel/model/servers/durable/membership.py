@@ -103,6 +103,20 @@ def informed_at_ms(s: Situation, master: Master) -> Millis:
     return max((at_ms + INFORMED_MS for at_ms in met_at_ms), default=0)
 
 
+def is_informed(s: Situation, master: Master) -> bool:
+    """Whether this sentinel can know all holders. A new one that has seen only the master needs a majority's lists."""
+    is_new = not master.ledger.entries and len(everyone(s, master)) <= s.confirmations(master)
+    return not is_new or is_majority(1 + len([*_announced(s, master)]), master.voters)
+
+
+def is_last_master(s: Situation, master: Master) -> bool:
+    """Whether a majority of the sentinels has seen the master write the same replication ID, and no successor since.
+    Any later election had a vote from one of them."""
+    newest = master.ledger.newest
+    agreeing = sum(told.newest_replid == newest for _, told in _announced(s, master))
+    return newest is not None and is_majority(1 + agreeing, master.voters)
+
+
 # ---------------------------------------------------------------- restarts
 
 
