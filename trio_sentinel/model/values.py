@@ -408,6 +408,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Of a replica: whether it is receiving a snapshot (`master_sync_in_progress`)."""
     full_syncs: int | None = None
     """Of a master: how many full resynchronisations it has begun (`sync_full`)."""
+    syncs: int | None = None
+    """How often a replica has begun to replicate from this process, with a snapshot or without."""
     readers: tuple[Address, ...] = ()
     """Of a master: the online replicas with port 0 that have acknowledged something: tools that WAIT counts."""
     unsynced: tuple[Address, ...] = ()

@@ -77,6 +77,7 @@ _CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
+_PARTIAL_SYNCS_KEY: Final = b"\r\nsync_partial_ok:"
 _REJECTED_KEY: Final = b"\r\nrejected_connections:"
 _OOM_KEY: Final = b"\nerrorstat_OOM:count="
 _NOREPLICAS_KEY: Final = b"\nerrorstat_NOREPLICAS:count="
@@ -188,6 +189,8 @@ def _reading(
     aof_bytes, loaded_keys = _persisted(text, persistence, _AOF_KEY), _persisted(text, persistence, _LOADED_KEY)
     saved, changes = _persisted(text, persistence, _SAVED_KEY), _persisted(text, persistence, _CHANGES_KEY)
     first_byte = _number(fields.get(b"repl_backlog_first_byte_offset"))
+    full_syncs = _persisted(text, persistence, _FULL_SYNCS_KEY)
+    partial_syncs = _persisted(text, persistence, _PARTIAL_SYNCS_KEY)
     keys, expiring_keys = _keys(text)
     loading = None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY))
     return InfoReading(
@@ -220,7 +223,8 @@ def _reading(
         has_no_file=aof_bytes is None and loaded_keys == 0 and _has_never_saved(text, persistence, saved),
         changes=None if saved is None or changes is None else (saved, changes),
         syncing=fields.get(b"master_sync_in_progress") == b"1",
-        full_syncs=None if host is not None else _persisted(text, persistence, _FULL_SYNCS_KEY),
+        full_syncs=None if host is not None else full_syncs,
+        syncs=None if partial_syncs is None else partial_syncs + (full_syncs or 0),
         acknowledged_offset=acknowledged,
         backlog_from=first_byte - 1 if first_byte else None,
         backlog_bytes=_number(fields.get(b"repl_backlog_size")),

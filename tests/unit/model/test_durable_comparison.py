@@ -241,3 +241,10 @@ def test_a_file_without_a_marker_is_overwritten_only_if_some_server_has_followed
     assert result(wiped(), unmarked, file(), file(), file(1)) == (D, SINCE_MARKER)
     assert result(wiped(), unmarked, unmarked, file(), file(1)) is Code.DIVERGED
     assert result(wiped(), dump(), file(30)) == (B, "970 B of writes")
+
+
+def test_what_no_replica_has_received_was_not_confirmed_by_a_missing_one() -> None:
+    forks = {OTHER: Fork(NEW, 2000, 2000)}
+    assert proven(gone(), running(2500, OTHER), running(), forks=forks) == [A]
+    assert proven(gone(), running(2500, OTHER, unreplicated=(OTHER,)), running(), forks=forks) == [A, B]
+    assert proven(gone(), running(2500, OTHER, unreplicated=(OTHER,)), running(1999), forks=forks) == [A]

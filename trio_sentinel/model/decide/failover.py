@@ -38,7 +38,7 @@ from trio_sentinel.model.servers.data.ranking import (
     is_ready_soon,
     replicates_elsewhere,
 )
-from trio_sentinel.model.servers.durable import fence, membership
+from trio_sentinel.model.servers.durable import fence, lockout, membership
 from trio_sentinel.model.servers.selection import Purpose, purpose_of, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -324,6 +324,8 @@ def _defers_until_ms(s: Situation, master: Master, failover: Failover) -> Millis
 
 def awaited_replicas(s: Situation, master: Master, promoted: Address) -> Iterator[Address]:
     """The replicas that must still follow the promoted one before the failover ends."""
+    if lockout.is_locking_out(s, master, s.server(master, promoted)):
+        return  # only the next election can help
     for replica in _others(s, master, promoted):
         if s.confirmations(master) and not membership.may_attach(s, master, replica.address, promoted):
             continue  # it is attached later, or after another election

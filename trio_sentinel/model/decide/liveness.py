@@ -150,6 +150,8 @@ def _why_down(s: Situation, master: Master, found: dict[Code, Millis]) -> str:
         return f"it replies with an error: {complaint}"
     if Code.FOREIGN_MASTER in found:
         return f"another server is at its address: {s.server(master).foreign_reason}"
+    if Code.UNSETTLED in found and unsettled.must_yield(s, master):
+        return "no replica has been able to connect to it since its promotion"
     if Code.UNSETTLED in found:
         return "it has restarted, or a failover has left servers detached"
     if Code.MASTER_IS_REPLICA in found:

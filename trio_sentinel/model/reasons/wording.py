@@ -502,7 +502,7 @@ class Code(enum.Enum):
         "Only {servers} has every confirmed write, and it may not be promoted. {address} is copying from it",
         "The failover follows when the copy is complete. If that does not happen, check the log of {address}")
     UNSETTLED = ("unsettled",
-        "The master has restarted, or a failover has left servers detached",
+        "The master has restarted, no replica can connect to it, or a failover has left servers detached",
         "An election compares all servers and chooses the master. No action is needed")
     RELAY_UNUSABLE = ("relay-unusable",
         "The relay is unusable: {count} of {voters} sentinels cannot connect to {relay}",

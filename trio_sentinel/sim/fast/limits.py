@@ -39,6 +39,7 @@ class Limits:
     fence_errors: int = 0
     readonly_errors: int = 0
     full_syncs: int = 0
+    syncs: int = 0
 
     def is_full(self, now_ms: int) -> bool:
         """Whether a new connection is refused."""
@@ -51,7 +52,8 @@ class Limits:
     def restart(self, now_ms: int) -> None:
         """A new process has no clients, and has counted nothing."""
         self.lose_clients(now_ms)
-        self.rejected_connections = self.oom_errors = self.fence_errors = self.readonly_errors = self.full_syncs = 0
+        self.rejected_connections = self.oom_errors = self.fence_errors = self.readonly_errors = 0
+        self.full_syncs = self.syncs = 0
 
     @property
     def are_reported(self) -> bool:

@@ -374,6 +374,7 @@ class Node:
         backlog reaches back that far. Otherwise it gets a full copy."""
         stream = self.stream
         self._backlog_used_at_ms = self.world.now_ms
+        self.limits.syncs += 1
         if stream.continues(replica.stream) and self.offset - replica.offset <= self.backlog_writes:
             return Start(self.data, stream.replid, stream.offset, full=False)
         stream.ensure_backlog()

@@ -108,6 +108,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         master_silent_ms=(server.world.now_ms - server.master_seen_at_ms) // 1000 * 1000 if server.link_up else 0,
         good_replicas=server.good_replicas() if server.min_replicas else None,
         full_syncs=limits.full_syncs if counts_syncs else None,
+        syncs=limits.syncs,
         refusal_counts=None if following else RefusalCounts(limits.oom_errors, limits.rejected_connections),
         loaded_keys=server.loaded_keys,
         has_no_file=shown.aof_bytes is None and not (server.loaded_keys or server.has_dumped),

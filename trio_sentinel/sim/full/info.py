@@ -46,6 +46,7 @@ def info_text(server: FakeServer) -> bytes:
         "# Stats",
         *limits.get("Stats", []),
         *([] if reading.full_syncs is None else [f"sync_full:{reading.full_syncs}"]),
+        f"sync_partial_ok:{(reading.syncs or 0) - (reading.full_syncs or 0)}",
         f"expired_keys:{server.expired_keys}",
         "",
         "# Replication",

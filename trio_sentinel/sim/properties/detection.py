@@ -98,8 +98,11 @@ def _may_be_foreign(history: History, sentinel: SimSentinel, master: Master, rep
 
 
 def _was_unsettled(history: History, master: Master) -> bool:
-    """Whether a server has had another master since it may last have been asked for INFO."""
+    """Whether a server has had another master since it may last have been asked for INFO, or the master has no
+    replica."""
     cluster = history.cluster
+    if master.address in cluster.servers and not cluster.servers[master.address].good_replicas():
+        return True
     servers = (cluster.servers[address] for address, home in cluster.master_names.items() if home == master.name)
     return any(
         one.master != (None if one.address == master.address else master.address)

@@ -8,7 +8,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObs
 from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NOTHING, Point
 from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.data.positions import is_in_backlog
-from trio_sentinel.model.servers.durable import detach_address, membership
+from trio_sentinel.model.servers.durable import detach_address, lockout, membership
 from trio_sentinel.model.servers.durable.fence import FENCE_MS, MAX_LAG_S, OVERDUE_MS, ROUNDING_MS, SILENCE_MS
 from trio_sentinel.model.servers.durable.membership import ANNOUNCED_MS, has_reached, is_blank
 from trio_sentinel.model.situation import Situation
@@ -41,6 +41,27 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
             promotions[reading.replid] = None
             if len(promotions) > MAX_PROMOTIONS:
                 del promotions[next(iter(promotions))]
+
+
+def note_syncs(master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note the replication IDs that have reached no replica. A promotion disconnects all replicas, so each would have
+    raised the count. `observed` still has the previous INFO and run ID."""
+    known = observed.durability
+    is_unchanged = reading.syncs is not None and (reading.run_id, reading.syncs) == (known.run_id, known.syncs)
+    known.syncs = reading.syncs
+    if not is_unchanged or reading.replicas or reading.replid in master.ledger.replids:
+        known.unreplicated = ()
+    elif reading.role is Role.MASTER and reading.replid and not known.as_master and reading.replid2 == observed.replid:
+        known.unreplicated = (*known.unreplicated, reading.replid)[-MAX_PROMOTIONS:]
+
+
+def note_lockout(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether replicas can connect to the master, or to the server that is being promoted."""
+    if observed.durability.as_master and observed.listed:
+        observed.durability.locked_out_at_ms = None
+    target = s.server(master, master.current_address)
+    if lockout.is_locking_out(s, master, target):
+        target.durability.locked_out_at_ms = s.now_ms
 
 
 def note_intact(s: Situation, master: Master, observed: ServerObservation) -> None:

@@ -242,6 +242,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     _note_link(s, master, observed, reading)
     _note_restart(s, master, observed, reading)
     if is_durable:
+        durability.note_syncs(master, observed, reading)
         durability.note_process(s, master, observed, reading)
         durability.note_fence(s, master, observed, reading)
     observed.has_new_info, observed.has_exited = True, False
@@ -259,6 +260,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         _note_data(s, master, observed, reading)
     if is_durable:
         durability.note_intact(s, master, observed)
+        durability.note_lockout(s, master, observed)
         durability.note_readers(master, observed, reading)
         servers = s.observations.masters[master.name].servers.values() if observed.is_configured_master else ()
         s.due_sooner += (one for one in servers if _seems_to_lag(s, master, one))

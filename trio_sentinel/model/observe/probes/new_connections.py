@@ -7,10 +7,10 @@ the fence refuses every write. So the sentinel reconnects, and the usual rules m
 from __future__ import annotations
 
 from trio_sentinel.model.effects import Effect
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe import links
 from trio_sentinel.model.servers.comparison.replicas import profile_of
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.durable import choice, lockout
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -34,13 +34,5 @@ def are_failing(s: Situation, master: Master) -> bool:
     needed = s.confirmations(master)
     if len(s.server(master).listed) >= needed:
         return False
-    return sum(_fails_to_connect(s, master, s.server(master, one)) for one in choice.reachable(s, master)) > needed
-
-
-def _fails_to_connect(s: Situation, master: Master, replica: ServerObservation) -> bool:
-    if replica.master_link_up or replica.syncing or not s.follows(replica, master.address):
-        return False
-    tried_ms = (replica.info_at_ms or 0) - replica.conf_changed_at_ms
-    if replica.master_link_down_ms != NEVER_SYNCED_MS:
-        tried_ms = min(tried_ms, replica.master_link_down_ms)
-    return tried_ms >= master.settings.down_after_ms
+    servers = (s.server(master, one) for one in choice.reachable(s, master))
+    return sum(lockout.fails_to_connect(s, master, one, master.address) for one in servers) > needed

@@ -27,6 +27,7 @@ from trio_sentinel.model.servers.durable import (
     detach_address,
     fence,
     holders,
+    lockout,
     markers,
     membership,
     rule,
@@ -152,6 +153,7 @@ def _best(s: Situation, master: Master, detached: Collection[Address], complete:
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
     ranked = [*filter(None, [ranking.best]), *ranking.behind, *(one for one in drained if _is_eligible(s, master, one))]
     ranked.sort(key=lambda one: flushing.may_lack_file(s.server(master, one)))
+    ranked.sort(key=lambda one: lockout.has_locked_out(s, s.server(master, one)))
     best = next((one for one in ranked if one in complete), None)
     if master.address in complete and (best is None or _is_master_better(s, master, best)):
         return Choice(master.address)
@@ -183,6 +185,10 @@ def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
     """Whether a complete master stays: it has more than a complete replica, or as much, and the replica's data is no
     easier to continue from. If no other sentinel reaches it, as behind a firewall, the replicas may not either."""
     known = s.server(master).durability
+    if (is_locked := lockout.has_locked_out(s, s.server(master))) != lockout.has_locked_out(
+        s, s.server(master, replica)
+    ):
+        return not is_locked
     if master.peers and known.reached_by_peer_at_ms < known.seen_at_ms <= s.now_ms - membership.INFORMED_MS:
         return False
     if markers.is_from_file(master, s.server(master, replica)):

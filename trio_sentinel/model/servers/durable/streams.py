@@ -21,7 +21,8 @@ def covering(s: Situation, master: Master, addresses: list[Address], unknown: in
     )
     forks = s.lineage(master).forks
     has = {one: ancestry(forks, one.point) for one in candidates if one.point is not None}
-    held = [has[one] for one in holders]
+    # What no replica has received was never confirmed, whoever is missing.
+    held = [{key: end for key, end in has[one].items() if key not in one.durability.unreplicated} for one in holders]
     return [one.address for one in candidates if not any(_lacks(s, master, has[one], held, unknown))]
 
 

@@ -8,7 +8,7 @@ from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.data import restarts
-from trio_sentinel.model.servers.durable import detach_address, fence, membership
+from trio_sentinel.model.servers.durable import detach_address, fence, lockout, membership
 from trio_sentinel.model.servers.durable.choice import expected, reachable
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -31,7 +31,8 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
     """From when on only an election can make the master usable, although it answers; NEVER_MS if none is needed.
 
     Whatever a single sentinel must not repair is settled in this one way: a master that has restarted, servers that a
-    dead leader left detached, and a master without enough replicas while other servers replicate from elsewhere."""
+    dead leader left detached, a master without enough replicas while other servers replicate from elsewhere, and one to
+    which no replica can connect."""
     observed = s.server(master)
     if observed.foreign_reason or observed.info_at_ms is None or observed.loading:
         return NEVER_MS
@@ -41,6 +42,8 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         return NEVER_MS
     if observed.restart is not None and restarts.restart_is_unverified(s, master):
         return observed.restart.seen_at_ms
+    if must_yield(s, master):
+        return master.role_since_ms
     at_ms, writable = NEVER_MS, fence.is_writable(s, master, observed)
     for stray in membership.strays(s, master):
         since_ms = membership.stray_since_ms(master, stray)
@@ -53,6 +56,14 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
             busy_ms = 0 if is_useful else _resynchronises_until_ms(s, master)
             at_ms = min(at_ms, max(since_ms + STRAY_MS, master.role_since_ms + STRAY_MS, busy_ms))
     return NEVER_MS if at_ms < NEVER_MS and writable and expected(s, master).address is None else at_ms
+
+
+def must_yield(s: Situation, master: Master) -> bool:
+    """Whether no replica can connect to the master, and an election would find a better one, and replicas for it."""
+    if not lockout.is_locking_out(s, master, s.server(master)) or len(reachable(s, master)) <= s.confirmations(master):
+        return False
+    found = expected(s, master).address
+    return found not in (None, master.address) and not lockout.has_locked_out(s, s.server(master, found))
 
 
 def _could_continue(s: Situation, master: Master, stray: ServerObservation) -> bool:

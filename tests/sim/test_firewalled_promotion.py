@@ -1,0 +1,54 @@
+"""Durable mode: a promoted server to which no replica can connect is replaced (``servers/durable/lockout.py``)."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.test_durable import assert_recovers, deployment, happened, master, servers
+from trio_sentinel.model import events as e
+from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast.server import FakeServer
+
+pytestmark = pytest.mark.slow
+
+
+def shut(made: Deployment, server: FakeServer, *, silently: bool = False) -> None:
+    sources = [one.address.host for one in servers(made)]
+    made.cluster.network.block_new_connections(server.address.host, sources, silently=silently)
+
+
+@pytest.mark.parametrize("silently", [False, True], ids=["rejected", "dropped"])
+def test_it_becomes_the_replica_of_the_other_server(silently: bool) -> None:
+    made = deployment(failover_timeout_s=180)
+    old, firewalled, other = servers(made)
+    firewalled.priority = 1
+    made.advance(11.05)
+    shut(made, firewalled, silently=silently)
+    made.kill(old.address, power=True)
+    made.advance_until(lambda: other.accepts_writes, 30)
+    assert_recovers(made)
+    assert [one.address for one in happened(made, e.ReplicaSelected)] == [firewalled.address, other.address]
+
+
+def test_it_stays_if_it_may_have_the_only_copy_of_a_confirmed_write() -> None:
+    made = deployment()
+    old, firewalled, lagging = servers(made)
+    made.cluster.cut.add((old.address.host, lagging.address.host))
+    made.advance(1)
+    shut(made, firewalled)
+    made.kill(old.address, power=True)
+    made.advance(40)
+    assert master(made) is firewalled
+    made.heal()
+    assert_recovers(made)
+
+
+def test_two_such_servers_do_not_take_turns() -> None:
+    made = deployment()
+    old, *others = servers(made)
+    made.advance(0.05)
+    for one in others:
+        shut(made, one)
+    made.kill(old.address, power=True)
+    made.advance(90)
+    assert len(happened(made, e.ReplicaSelected | e.MasterReinstated)) == 2
