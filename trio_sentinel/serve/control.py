@@ -11,6 +11,7 @@ memory. A claim that is missing makes the sentinels wait or warn. A false one ca
 | ``in-sync`` | it was a replica with a link then | with ``clean`` | if a file changes |
 | ``as-master`` | it was a master then | with ``clean`` | with ``clean`` |
 | ``flushed`` | the files have every acknowledged write | by `checked` | without flushing, or with a new `identity` |
+| ``extent`` | ... and so they are at least this new | by each `checked` | with ``flushed`` |
 
 One more record, ``provenance``, has its rules in ``provenance.py``.
 
@@ -20,7 +21,7 @@ A start turns them into notes in the server's title:
 |---|---|---|
 | ``position=...,whole`` | were not cut by a power failure | ``stopped``, ``cut`` |
 | ``stopped=clean`` | are those of a clean shutdown, and whole | ``clean`` |
-| ``flushes=...,complete=1`` | have every write that the server has ever acknowledged | ``flushed`` |
+| ``flushes=...,complete=1`` | have every write that the server has ever acknowledged | ``flushed``, ``extent`` |
 """
 
 from __future__ import annotations
@@ -29,6 +30,22 @@ from typing import NamedTuple
 
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.values import FileEnd, Flushing, Marker
+
+
+class Extent(NamedTuple):
+    """How far the files reach. A server only appends to its newest incremental file, or begins one with a higher
+    number, and never changes a base file."""
+
+    sequence: int
+    name: str
+    inode: int
+    size: int
+    """These four describe the newest incremental file."""
+    base: str = ""
+    base_stamp: tuple[int, int] = (0, 0)
+    """Its inode and mtime."""
+    base_ctime_ns: int | None = None
+    """Reveals a copy that has kept the stamp. None if a hard link or a change of owner may explain a new one."""
 
 
 class Control(NamedTuple):
@@ -42,6 +59,10 @@ class Control(NamedTuple):
     """This and the two before are a `Files.fingerprint`."""
     flushed: bytes | None = None
     """A `Files.identity`."""
+    extent: Extent | None = None
+    """Release 0.4.0 keeps ``flushed`` without it. One from before a rollback is still a lower bound."""
+    sizes_at_exit: str | None = None
+    """The `Files.sizes` in ``stopped``."""
 
 
 class Files(NamedTuple):
@@ -55,6 +76,11 @@ class Files(NamedTuple):
     """Changes if a file is written, or replaced by a copy."""
     identity: bytes | None = None
     """Changes if their directory is replaced by a copy, and while a full resynchronisation is not stored."""
+    sizes: str | None = None
+    """Changes with the name or the size of any file."""
+    extent: Extent | None = None
+    unlisted: frozenset[str] = frozenset()
+    """The files in the directory that the manifest does not name."""
 
 
 class Running(NamedTuple):
@@ -66,6 +92,8 @@ class Running(NamedTuple):
     """Whether it is a master, or has a link to one."""
     is_settled: bool = False
     """Whether it appends to its files, and neither loads nor rewrites them."""
+    is_loading: bool = False
+    """It may cut its file then."""
     owes_rewrite: bool = False
     """Whether a rewrite has failed or has to wait."""
 
@@ -78,6 +106,35 @@ class Exit(NamedTuple):
     is_in_sync: bool = False
     """Whether it was a replica with a link to its master."""
     is_master: bool = False
+
+
+def inspected(control: Control, files: Files) -> Control:
+    """The records before `starting`, and before `serve` itself links or cuts any file. ``flushed`` is void unless these
+    are the files that the last process has left."""
+    if control.flushed is None or files.extent is None:
+        return _unflushed(control)
+    extent = control.extent or files.extent._replace(size=0)  # its end may be torn
+    is_unchanged = not control.saw_exit or control.sizes_at_exit in (None, files.sizes)
+    if not (is_unchanged and _has_grown_from(extent, files)):
+        return _unflushed(control)
+    return control._replace(extent=extent._replace(base_ctime_ns=None))  # a salvage may link it
+
+
+def _has_grown_from(old: Extent, files: Files) -> bool:
+    """Whether a server can have made `files` out of `old`. The record may lag by any number of writes and rewrites."""
+    new = files.extent
+    assert new is not None
+    is_touched = None not in (old.base_ctime_ns, new.base_ctime_ns) and old.base_ctime_ns != new.base_ctime_ns
+    if old.base == new.base and (old.base_stamp != new.base_stamp or is_touched):
+        return False
+    if old.sequence == new.sequence:
+        return old.inode == new.inode and old.size <= new.size
+    # A server deletes a file before it drops it from the manifest. The manifest of another server does not name it.
+    return old.sequence < new.sequence and old.name not in files.unlisted
+
+
+def _unflushed(control: Control) -> Control:
+    return control._replace(flushed=None, extent=None)
 
 
 def starting(
@@ -111,26 +168,30 @@ def starting(
         saw_exit=control.saw_exit and not files.is_enabled,  # ``data_files.py`` needs it while appendonly is off
         cut=cut,
         clean=None,
-        # Also void without the directory: a new one may get the same inode number.
-        flushed=control.flushed if flushes and is_complete else None,
     )
+    if not (flushes and is_complete):  # also without the directory: a new one may get the same inode number
+        after = _unflushed(after)
     # A server can be stopped cleanly while it loads a backup.
     return after, notes.with_clean_start(now_s) if is_clean(control, files) and not is_restored else notes
 
 
 def damaged(control: Control) -> Control:
     """The records once the files themselves show that they are not what their server had (``torn_tail.py``)."""
-    return control._replace(saw_exit=False, clean=None, flushed=None)
+    return _unflushed(control)._replace(saw_exit=False, clean=None)
 
 
 def checked(control: Control, files: Files, server: Running) -> Control:
-    """The records while the server runs. `server` must be newer than `files`, so that it shows any rewrite in them.
+    """The records while the server runs. `server` must be newer than `files`, so that it shows any rewrite in them,
+    and has flushed all that they have.
 
     A file that was cut stays incomplete until its server has copied a master, or has become one. A rewrite that has
     failed or has to wait leaves no trace in the `identity`."""
     if not server.flushes or server.owes_rewrite or control.flushed not in (None, files.identity):
-        return control._replace(flushed=None)
-    return control._replace(flushed=files.identity) if server.is_current and server.is_settled else control
+        return _unflushed(control)
+    is_flushed = control.flushed is not None or (server.is_current and server.is_settled)
+    if not is_flushed or server.is_loading or files.extent is None:
+        return control
+    return control._replace(flushed=files.identity, extent=files.extent)
 
 
 def exited(control: Control, files: Files, how: Exit) -> Control:
@@ -140,6 +201,7 @@ def exited(control: Control, files: Files, how: Exit) -> Control:
     left = files.fingerprint if how.is_clean else None
     return control._replace(
         saw_exit=True,
+        sizes_at_exit=files.sizes,
         clean=left,
         in_sync=left if how.is_clean and how.is_in_sync else control.in_sync,
         as_master=left if how.is_master else None,

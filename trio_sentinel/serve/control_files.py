@@ -6,17 +6,23 @@ deletes records together with the files that they describe.
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
+from trio_sentinel.errors import StartupError
 from trio_sentinel.files import sync
 from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
 from trio_sentinel.serve import control, data_files
-from trio_sentinel.serve.control import Control, Exit, Files
+from trio_sentinel.serve.control import Control, Exit, Extent, Files
 from trio_sentinel.serve.saved import HEAD_BYTES
 from trio_sentinel.serve.server_conf import ServerConf
+
+EXTENT_BYTES: Final = 512
+"""The record is overwritten in place, within one sector, so a power failure leaves the old one or the new one."""
 
 
 def read(conf: ServerConf) -> Control:
@@ -28,6 +34,8 @@ def read(conf: ServerConf) -> Control:
         in_sync=_content(_path(conf, "in-sync")),
         as_master=_content(_path(conf, "as-master")),
         flushed=_content(data_files.flushed_file(conf)),
+        extent=_read_extent(conf),
+        sizes_at_exit=data_files.sizes_at_stop(conf),
     )
 
 
@@ -38,11 +46,15 @@ def look(conf: ServerConf) -> Files:
         files = files._replace(identity=_identity(conf))
     with suppress(OSError):
         files = files._replace(has_data=data_files.uses_aof(conf), fingerprint=_fingerprint(conf))
+    with suppress(OSError):
+        listed = data_files.listed_files(conf)
+        unlisted = {path.name for path in data_files.aof_files(conf)} - {one.path.name for one in listed}
+        files = files._replace(sizes=data_files.aof_sizes(conf), extent=_extent(listed), unlisted=frozenset(unlisted))
     return files
 
 
 def save(conf: ServerConf, before: Control, after: Control) -> None:
-    """Store what has changed. Raises OSError if ``flushed`` cannot be changed, after all else is done.
+    """Store what has changed. Raises OSError if ``flushed`` or ``extent`` cannot be changed, after all else is done.
 
     A record that vouches for the files must not come back after a power failure, so its removal is flushed. The records
     of an exit are not: without them, the next start only claims less."""
@@ -61,13 +73,33 @@ def save(conf: ServerConf, before: Control, after: Control) -> None:
         if old != new:
             with suppress(OSError):
                 _path(conf, suffix).unlink(missing_ok=True) if new is None else _path(conf, suffix).write_bytes(new)
-    if before.flushed != after.flushed:
-        _withdraw(data_files.flushed_file(conf)) if after.flushed is None else _grant(conf, after.flushed)
+    if before.flushed is not None and after.flushed is None:
+        _withdraw(data_files.flushed_file(conf))
+    if before.flushed is None and after.flushed is not None:
+        _sync_data(conf)  # CONFIG SET does not flush earlier writes
+    if before.extent != after.extent:
+        _withdraw(data_files.extent_file(conf)) if after.extent is None else _write_extent(conf, after.extent)
+    if after.flushed is not None and after.flushed != before.flushed:
+        _grant(conf, after.flushed)
+
+
+def inspect(conf: ServerConf) -> None:
+    """A start is about to change the files. Raises StartupError if a false claim would stay."""
+    before = read(conf)
+    after = control.inspected(before, look(conf))
+    try:
+        save(conf, before, after)
+    except OSError as error:
+        if after.flushed is None and read(conf).flushed is not None:
+            raise StartupError(f"Cannot remove {data_files.flushed_file(conf)}: {error.strerror}") from error
 
 
 def note_exit(conf: ServerConf, how: Exit) -> None:
     """The server has exited."""
     before = read(conf)._replace(saw_exit=False)  # the record of an earlier exit describes other files
+    if before.flushed is not None:
+        with suppress(OSError):  # what the records say must outlast a power failure that follows
+            _sync_data(conf)
     with suppress(OSError):
         save(conf, before, control.exited(before, look(conf), how))
 
@@ -88,13 +120,45 @@ def save_provenance(conf: ServerConf, provenance: Provenance | None) -> None:
     sync(draft.replace(_path(conf, "provenance")).parent)
 
 
-def _grant(conf: ServerConf, identity: bytes) -> None:
-    for written in data_files.incremental_paths(conf):  # CONFIG SET does not flush earlier writes
+def _sync_data(conf: ServerConf) -> None:
+    for written in data_files.incremental_paths(conf):
         sync(written)
+
+
+def _grant(conf: ServerConf, identity: bytes) -> None:
     record = data_files.flushed_file(conf)
     record.write_bytes(identity)
     sync(record)
     sync(record.parent)
+
+
+def _write_extent(conf: ServerConf, extent: Extent) -> None:
+    record = data_files.extent_file(conf)
+    with open(os.open(record, os.O_WRONLY | os.O_CREAT, 0o666), "wb") as file:
+        file.write(msgspec.json.encode(extent).ljust(EXTENT_BYTES))
+    sync(record)
+
+
+def _read_extent(conf: ServerConf) -> Extent | None:
+    record = data_files.extent_file(conf)
+    with suppress(OSError, ValueError, msgspec.DecodeError):
+        extent, about = msgspec.json.decode(record.read_bytes(), type=Extent), record.stat()
+        # A recursive chown, or new SELinux labels, change the ctime of the record too.
+        return extent if about.st_ctime_ns == about.st_mtime_ns else extent._replace(base_ctime_ns=None)
+    return None
+
+
+def _extent(listed: list[data_files.Listed]) -> Extent | None:
+    newest = {one.kind: one for one in listed}
+    if (last := newest.get(b"i")) is None:
+        return None
+    about = last.path.stat()
+    extent = Extent(last.sequence, last.path.name, about.st_ino, about.st_size)
+    if (base := newest.get(b"b")) is None or not base.path.exists():
+        return extent
+    about = base.path.stat()
+    ctime_ns = about.st_ctime_ns if about.st_nlink == 1 else None
+    return extent._replace(base=base.path.name, base_stamp=(about.st_ino, about.st_mtime_ns), base_ctime_ns=ctime_ns)
 
 
 def _withdraw(record: Path) -> None:

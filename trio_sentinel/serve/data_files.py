@@ -62,8 +62,17 @@ def data_paths(conf: ServerConf) -> list[Path]:
     return aof_files(conf) if uses_aof(conf) else [Path(conf.dump)]
 
 
-def incremental_paths(conf: ServerConf) -> list[Path]:
-    """The incremental files that the server will load, in order. Empty on any doubt. Raises OSError."""
+class Listed(NamedTuple):
+    """A line of the manifest."""
+
+    path: Path
+    kind: bytes
+    """``b`` for the base file, ``i`` for an incremental one, and ``h`` for one that is about to be deleted."""
+    sequence: int
+
+
+def listed_files(conf: ServerConf) -> list[Listed]:
+    """The manifest that the server will load. Empty on any doubt. Raises OSError."""
     if not conf.appendonly or Path(conf.aof_file).exists():
         return []
     with _manifest(conf).open("rb") as file:
@@ -73,9 +82,16 @@ def incremental_paths(conf: ServerConf) -> list[Path]:
     try:
         lines = [list(split_line(line)) for line in text.splitlines() if not line.startswith(b"#")]
         entries = [dict(zip(words[::2], words[1::2], strict=True)) for words in lines]
-        paths = [Path(conf.aof_dir, os.fsdecode(entry[b"file"])) for entry in entries if entry[b"type"] == b"i"]
+        return [
+            Listed(Path(conf.aof_dir, os.fsdecode(one[b"file"])), one[b"type"], int(one[b"seq"])) for one in entries
+        ]
     except (Unbalanced, KeyError, ValueError):
         return []
+
+
+def incremental_paths(conf: ServerConf) -> list[Path]:
+    """The incremental files that the server will load, in order. Empty on any doubt. Raises OSError."""
+    paths = [one.path for one in listed_files(conf) if one.kind == b"i"]
     return paths if all(path.is_file() for path in paths) else []
 
 
@@ -92,6 +108,11 @@ def checkpoints_file(conf: ServerConf) -> Path:
 def flushed_file(conf: ServerConf) -> Path:
     """See ``control.py``."""
     return Path(f"{conf.aof_file}.flushed")
+
+
+def extent_file(conf: ServerConf) -> Path:
+    """See ``control.py``."""
+    return Path(f"{conf.aof_file}.extent")
 
 
 def carried_files(conf: ServerConf) -> tuple[Path, Path]:
@@ -136,7 +157,7 @@ def is_dump_stale(conf: ServerConf) -> bool:
     append-only file. Times alone are no evidence, because a copy of the directory changes them."""
     if conf.appendonly or not conf.saves_dumps or (stop := _read_stop(conf)) is None or not _has_aof(conf):
         return False
-    is_unchanged = (stop.dump, stop.aof) == (_dump_identity(conf), _aof_identity(conf))
+    is_unchanged = (stop.dump, stop.aof) == (_dump_identity(conf), aof_sizes(conf))
     return is_unchanged and _aof_written_at(conf) >= _dumped_at(conf)
 
 
@@ -184,13 +205,18 @@ def note_run_without_aof(conf: ServerConf) -> None:
     """The server is about to start. With ``appendonly no``, its dump may become newer than its append-only file."""
     if not conf.appendonly and _has_aof(conf):  # the last run may have been killed before `write_stop`
         stop = _read_stop(conf)
-        is_current = stop is not None and stop.aof in ("", _aof_identity(conf))
+        is_current = stop is not None and stop.aof in ("", aof_sizes(conf))
         _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
 
 
 def write_stop(conf: ServerConf) -> None:
     """The server has stopped using its append-only file."""
     _write_stop(conf, _stop_now(conf))
+
+
+def sizes_at_stop(conf: ServerConf) -> str | None:
+    """The `aof_sizes` of the last stop, if they are known."""
+    return stop.aof if (stop := _read_stop(conf)) is not None and stop.aof else None
 
 
 def forget_stop(conf: ServerConf) -> None:
@@ -214,7 +240,7 @@ def stop_file(conf: ServerConf) -> Path:
 
 
 def _stop_now(conf: ServerConf) -> _Stop:
-    return _Stop(int(time.time()), _dump_identity(conf), _aof_identity(conf))
+    return _Stop(int(time.time()), _dump_identity(conf), aof_sizes(conf))
 
 
 def _stopped_files(conf: ServerConf) -> Path:
@@ -247,7 +273,8 @@ def _dump_identity(conf: ServerConf) -> str:
     return blake2b(content, digest_size=8).hexdigest()
 
 
-def _aof_identity(conf: ServerConf) -> str:
+def aof_sizes(conf: ServerConf) -> str:
+    """A digest of the names and sizes of the append-only files."""
     sizes = []
     with suppress(OSError):
         sizes = sorted((path.name, path.stat().st_size) for path in aof_files(conf))
@@ -270,7 +297,7 @@ def _is_aof_outdated(conf: ServerConf) -> bool:
         return False
     if not stop.dump:
         return max(stop.at_s, _aof_written_at(conf)) < _dumped_at(conf) <= time.time()
-    has_only_dump_changed = stop.dump != _dump_identity(conf) and stop.aof == _aof_identity(conf)
+    has_only_dump_changed = stop.dump != _dump_identity(conf) and stop.aof == aof_sizes(conf)
     # Without `serve`, such a run leaves no record. An older dump is then more likely a backup that was copied here.
     return has_only_dump_changed and (stop.was_run_without or _dumped_at(conf) > stop.at_s)
 
@@ -319,7 +346,7 @@ def make_aside(conf: ServerConf, paths: Sequence[Path]) -> Path | None:
 
 def move_aside(conf: ServerConf, paths: Sequence[Path], aside: Path) -> None:
     """Move files to the directory from `make_aside`, durably. Raises OSError."""
-    for record in (checkpoints_file(conf), flushed_file(conf), *carried_files(conf)):
+    for record in (checkpoints_file(conf), flushed_file(conf), extent_file(conf), *carried_files(conf)):
         record.unlink(missing_ok=True)  # the next files get the same names
     # The manifest goes first. Otherwise a crash would leave it to name files that are gone.
     for path in sorted(paths, key=lambda path: path != _manifest(conf)):

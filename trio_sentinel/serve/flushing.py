@@ -68,6 +68,7 @@ def _running(info: Fields) -> Running:
         flushes=True,
         is_current=info.get("role") == "master" or info.get("master_link_status") == "up",
         is_settled=state == ("1", "0", "0"),
+        is_loading=info.get("loading") != "0",
         owes_rewrite=info.get("aof_rewrite_scheduled") == "1",
     )
 

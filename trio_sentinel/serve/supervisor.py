@@ -215,6 +215,7 @@ class Supervisor:
         )
         if self._guard.is_needed:
             master = await self._guard.before_start(master)
+        control_files.inspect(conf)
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)

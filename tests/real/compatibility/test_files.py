@@ -8,10 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.unit.serve.records import (
-    note_start,
-    was_stop_noted,
-)
+from tests.unit.serve.records import note_start, was_stop_noted
 from trio_sentinel import ANY_PORT, Monitor, SentinelConfig, open_sentinel
 from trio_sentinel.adapters import journal_file
 from trio_sentinel.cli import main

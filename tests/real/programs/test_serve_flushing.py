@@ -49,6 +49,17 @@ def test_a_file_is_complete_until_it_is_replaced_by_a_copy(lab, server) -> None:
     assert not restarts_complete(lab, server)
 
 
+def test_older_files_in_the_same_directory_are_not_complete(lab, server) -> None:
+    files = folder(server) / server.client.config_get("appenddirname")["appenddirname"]
+    backup = shutil.copytree(files, files.with_name("backup"))
+    server.ask("SET", "b", "22")
+    server.kill()
+    shutil.copytree(backup, files, dirs_exist_ok=True)
+    server.spawn()
+    lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+    assert not notes(server).flushing.is_file_complete
+
+
 @pytest.mark.parametrize(
     ("name", "weak", "strong"), [("appendfsync", "everysec", "always"), ("no-appendfsync-on-rewrite", "yes", "no")]
 )

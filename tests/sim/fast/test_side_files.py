@@ -32,11 +32,14 @@ def test_a_marker_in_the_base_file_is_not_counted_even_if_no_write_has_followed(
     assert restarted(replica).position[:2] == (None, 0)
 
 
-def test_a_copy_of_the_directory_is_not_complete(replica: ServedServer) -> None:
+@pytest.mark.parametrize("in_place", [False, True])
+def test_older_files_are_not_complete(replica: ServedServer, in_place: bool) -> None:
+    backup = replica.copy()
+    replica.world.run_for(2000)
     replica.kill(with_host=True)
     assert restarted(replica).flushing.is_file_complete
     replica.kill(with_host=True)
-    replica.put_back(replica.copy())
+    replica.put_back(backup, in_place=in_place)
     assert not restarted(replica).flushing.is_file_complete
 
 

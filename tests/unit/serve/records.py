@@ -10,6 +10,7 @@ from trio_sentinel.serve.server_conf import ServerConf
 
 
 def note_start(conf: ServerConf, now_s: int = 7) -> Title:
+    control_files.inspect(conf)
     before, tail = control_files.read(conf), read_tail(conf)
     end = None if tail is None else tail.end
     after, notes = control.starting(before, control_files.look(conf), end, flushes=conf.flushes, now_s=now_s)

@@ -8,10 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.serve.records import (
-    note_start,
-    note_stop,
-)
+from tests.unit.serve.records import note_start, note_stop
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.values import Position
 from trio_sentinel.serve import aof_commands, aof_tail, data_files

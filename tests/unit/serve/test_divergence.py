@@ -8,9 +8,7 @@ from pathlib import Path
 import pytest
 from attrs import evolve
 
-from tests.unit.serve.records import (
-    note_stop,
-)
+from tests.unit.serve.records import note_stop
 from tests.unit.serve.test_aof_tail import WRITE, files
 from tests.unit.serve.test_kept_files import BULK, LOST, REPLICATED, UNRELATED, Server
 from tests.unit.wire.test_replication_stream import stream

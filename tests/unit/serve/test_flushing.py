@@ -11,15 +11,13 @@ import trio
 from attrs import evolve
 
 from tests.unit.serve.fake_network import Network, Process
-from tests.unit.serve.records import (
-    note_start,
-)
+from tests.unit.serve.records import note_start, note_stop
 from tests.unit.serve.test_aof_tail import WRITE, files
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Flushing
 from trio_sentinel.serve import control_files
-from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.data_files import extent_file, flushed_file, incremental_paths, resync_file
 from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing
 from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.server_conf import FLUSHING
@@ -27,6 +25,15 @@ from trio_sentinel.wire import resp
 
 STARTED_S, CHECK_S = 1_700_000_000, 1.1
 IDLE = {"loading": 0, "aof_enabled": 1, "aof_rewrite_in_progress": 0, "aof_rewrite_scheduled": 0}
+
+
+def wait_for_a_later_ctime(directory: Path) -> None:
+    """File times advance in ticks of some milliseconds."""
+    (probe := directory / "probe").touch()
+    began_ns = probe.stat().st_ctime_ns
+    while probe.stat().st_ctime_ns < began_ns + 20_000_000:
+        probe.touch()
+    probe.unlink()
 
 
 class Server(Process):
@@ -37,6 +44,7 @@ class Server(Process):
         self.directory = directory / "appendonlydir"
         self.directory.mkdir()
         self.conf = evolve(files(self.directory, WRITE, WRITE), flushes=True, aof_file=str(directory / "a.aof"))
+        (self.directory / "a.aof.1.base.rdb").write_bytes(b"base")
         self.settings = FLUSHING | {TITLE_SETTING: "{title} relay=9379"}
         self.info = IDLE | {"role": "slave", "master_link_status": "up"}
         self.after_info = lambda: None
@@ -61,6 +69,31 @@ class Server(Process):
     def resynchronise(self) -> None:
         resync_file(self.conf).touch()
         self.info["aof_rewrite_in_progress"] = 1
+
+    def append(self, data: bytes = WRITE) -> None:
+        with incremental_paths(self.conf)[-1].open("ab") as file:
+            file.write(data)
+
+    def rewrite(self, steps: int = 4) -> None:
+        """The first `steps` of the changes that a rewrite makes."""
+        base, added = "file a.aof.2.base.rdb seq 2 type b\n", "file a.aof.11.incr.aof seq 11 type i\n"
+        manifest, old = self.directory / "a.aof.manifest", (self.directory / "a.aof.manifest").read_text()
+        replaced = [*self.directory.glob("a.aof.*.*.*")]
+        (self.directory / "a.aof.11.incr.aof").touch()
+        if steps > 0:
+            manifest.write_text(old + added)
+        if steps > 1:
+            (self.directory / "a.aof.2.base.rdb").write_bytes(b"new base")
+            manifest.write_text(base + old.replace("type b", "type h").replace("type i", "type h") + added)
+        for path in replaced if steps > 2 else ():
+            path.unlink()
+        if steps > 3:
+            manifest.write_text(base + added)
+
+    def back_up(self) -> Path:
+        backup = shutil.copytree(self.directory, self.directory.with_name("backup"))
+        wait_for_a_later_ctime(backup)
+        return backup
 
     async def watch(self, seconds: float = CHECK_S) -> None:
         with trio.move_on_after(seconds):
@@ -101,7 +134,8 @@ async def test_the_record_reaches_the_disk_after_the_writes_and_so_does_its_remo
     server.settings["appendfsync"] = "no"
     await server.watch()
     writes = [(path, False) for path in incremental_paths(server.conf)]
-    assert server.synced == [*writes, (record, True), (record.parent, True), (record.parent, False)]
+    granted = [(extent_file(server.conf), False), (record, True), (record.parent, True)]
+    assert server.synced == [*writes, *granted, (record.parent, False), (record.parent, False)]
 
 
 @pytest.mark.parametrize(
@@ -218,3 +252,83 @@ async def test_a_start_without_flushing_ends_the_record(server, autojump_clock, 
     conf = evolve(server.conf, flushes=False, appendonly=appendonly)
     assert [note_start(conf, 7).flushing, note_start(conf, 8).flushing] == [note, None]
     assert not server.restarts_complete()
+
+
+@pytest.mark.parametrize("since", ["nothing", "a check", "an exit", "a rewrite", "a rewrite and a check"])
+@pytest.mark.parametrize("copy", [shutil.copy, shutil.copy2], ids=["cp", "cp -p"])
+async def test_older_files_that_are_copied_over_the_present_ones_are_not_complete(server, autojump_clock, copy, since):
+    await server.watch()
+    backup = server.back_up()
+    server.append()
+    if "rewrite" in since:
+        server.rewrite()
+    if "check" in since:
+        await server.watch()
+    if "exit" in since:
+        note_stop(server.conf)
+    shutil.copytree(backup, server.directory, copy_function=copy, dirs_exist_ok=True)
+    assert not server.restarts_complete()
+    assert not flushed_file(server.conf).exists(), "release 0.4.0 would accept it"
+
+
+@pytest.mark.parametrize("since", ["a check", "an exit"])
+async def test_an_older_incremental_file_alone_is_not_complete(server, autojump_clock, since):
+    await server.watch()
+    server.append()
+    await server.watch() if since == "a check" else note_stop(server.conf)
+    incremental_paths(server.conf)[-1].write_bytes(WRITE)
+    assert not server.restarts_complete()
+
+
+async def test_the_files_of_another_server_are_not_complete_although_their_numbers_are_higher(server, autojump_clock):
+    await server.watch()
+    (server.directory / "a.aof.20.incr.aof").touch()
+    (server.directory / "a.aof.manifest").write_text("file a.aof.20.incr.aof seq 20 type i\n")
+    assert not server.restarts_complete()
+
+
+@pytest.mark.parametrize("is_checked", [False, True])
+@pytest.mark.parametrize("steps", range(5))
+async def test_a_power_failure_at_any_step_of_a_rewrite_leaves_the_files_complete(
+    server, autojump_clock, steps, is_checked
+):
+    await server.watch()
+    server.append()
+    server.rewrite(steps)
+    if is_checked:
+        await server.watch()
+    server.append()
+    assert server.restarts_complete() and server.restarts_complete()
+
+
+@pytest.mark.parametrize("saw_exit", [False, True])
+async def test_a_torn_end_can_be_cut_off(server, autojump_clock, saw_exit):
+    await server.watch()
+    server.append(WRITE[:5])
+    if saw_exit:
+        note_stop(server.conf)
+    assert server.restarts_complete()
+    incremental_paths(server.conf)[-1].write_bytes(WRITE)
+    assert server.restarts_complete()
+
+
+@pytest.mark.parametrize("change", ["chmod -R", "a new link", "a removed link"])
+async def test_files_stay_complete_after(server, autojump_clock, tmp_path, change):
+    link, base = tmp_path / "link", server.directory / "a.aof.1.base.rdb"
+    if change == "a removed link":
+        link.hardlink_to(base)
+    await server.watch()
+    wait_for_a_later_ctime(tmp_path)
+    if change == "chmod -R":
+        for path in tmp_path.rglob("*"):
+            path.chmod(0o770)
+    else:
+        link.unlink() if link.exists() else link.hardlink_to(base)
+    assert server.restarts_complete()
+
+
+async def test_the_record_is_that_of_release_0_4_0_and_counts_without_an_extent(server, autojump_clock):
+    await server.watch()
+    assert flushed_file(server.conf).read_text() == f"[{server.directory.stat().st_ino}]"
+    extent_file(server.conf).unlink()
+    assert server.restarts_complete() and extent_file(server.conf).exists()

@@ -13,9 +13,7 @@ import trio
 from attrs import evolve
 
 from tests.unit.serve.fakes import OTHER, FakeSentinels
-from tests.unit.serve.records import (
-    note_stop,
-)
+from tests.unit.serve.records import note_stop
 from tests.unit.serve.test_aof_tail import WRITE, files
 from tests.unit.serve.test_data_files import dump
 from tests.unit.wire.test_replication_stream import stream

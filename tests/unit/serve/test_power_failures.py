@@ -8,11 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.serve.records import (
-    note_start,
-    note_stop,
-    was_stop_noted,
-)
+from tests.unit.serve.records import note_start, note_stop, was_stop_noted
 from tests.unit.serve.test_data_files import dump, prepare, restore
 from tests.unit.serve.test_restore import Killed, fail_at, stopped_master
 from trio_sentinel.serve import data_files

@@ -15,12 +15,7 @@ import pytest
 from attrs import evolve
 
 from tests.unit.serve.fakes import ME, OTHER
-from tests.unit.serve.records import (
-    note_start,
-    note_stop,
-    was_stop_as_master,
-    was_stop_clean,
-)
+from tests.unit.serve.records import note_start, note_stop, was_stop_as_master, was_stop_clean
 from tests.unit.serve.test_data_files import EMPTY, PAUSED, dump, prepare, restore, write_aof
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.servers.data.restores import NotRestored

@@ -16,10 +16,7 @@ from attrs import evolve
 
 from tests.unit.serve.deployment import ACCESS, DETACHED, LINKED, SENTINEL_ACCESS, Deployment, override
 from tests.unit.serve.fakes import ME, OTHER
-from tests.unit.serve.records import (
-    was_stop_as_master,
-    was_stop_in_sync,
-)
+from tests.unit.serve.records import was_stop_as_master, was_stop_in_sync
 from tests.unit.serve.test_aof_tail import FIRST, WRITE, files, marked
 from tests.unit.serve.test_data_files import dump
 from trio_sentinel.adapters.salvage_dir import salvages_in

@@ -530,7 +530,7 @@ class Node:
         self.stream.resync(start.replid, start.repl_offset, full=start.full)
         if start.full:
             self.loaded_keys, self.expired_at_load = start.data.all_keys, 0
-            self._rewrite = Rewrite(self.data, self.stream.offset)
+            self._rewrite = Rewrite(self.data, self.stream.offset, sequence=self._rewrite.sequence + 1)
         for feed in self.feeds.values():
             feed.send(Progress(start.data, start.repl_offset))
         if start.full and (self.disk.mode is not Persistence.AOF or self.load is None):
@@ -617,7 +617,7 @@ class Node:
         data, carried = self.data, self._rewrite.carried
         if data.marker is not None and self._rewrite.data.markers < data.markers:
             carried = Marker(data.marker, (data.offset - data.marked_at) * WRITE_BYTES)
-        self._rewrite = Rewrite(data, self.stream.offset, carried)
+        self._rewrite = Rewrite(data, self.stream.offset, carried, self._rewrite.sequence + 1)
 
     def _begin_first_rewrite(self) -> None:
         """Valkey 9.1 needs no child process: the copy becomes the base of the file."""
@@ -679,6 +679,7 @@ class Node:
         the files are copied into the existing directory."""
         self.configured_master = copy.master
         self.disk.put(copy.dump)
+        self.side_files.copies += 1
         if not in_place:
             self.side_files.replace_directory()
         self._earlier.clear()
@@ -689,8 +690,11 @@ class Node:
         self.side_files.replace_directory()
 
     def _check_files(self) -> None:
-        if self.is_served:
-            self.side_files.check(self.disk, is_current=self.master is None or self.link_up, is_settled=self._can_save)
+        if self.is_served and (file := self._dump() if self._can_save else self.disk.file) is not None:
+            is_current = self.master is None or self.link_up
+            self.side_files.check(
+                self.disk, file, is_current=is_current, is_settled=self._can_save, is_loading=self.load is not None
+            )
 
     def _begin_load(self, length_ms: int, reported: Stream, *, at_start: bool) -> None:
         self.condition, self._load = Condition.LOADING, Load(at_start, self.world.now_ms, length_ms, reported)

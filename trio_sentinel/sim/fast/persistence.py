@@ -31,6 +31,8 @@ class Rewrite(NamedTuple):
     """The replication offset at that moment, which Redis 8 keeps in the manifest."""
     carried: Marker | None = None
     """The end of the file before, if its marker was not in the base (``serve/rewrites.py``)."""
+    sequence: int = 1
+    """The number in the names of its files."""
 
 
 class Dump(NamedTuple):

@@ -10,7 +10,7 @@ from attrs import Factory, define
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.values import FileEnd
 from trio_sentinel.serve import control
-from trio_sentinel.serve.control import Control, Exit, Files, Running
+from trio_sentinel.serve.control import Control, Exit, Extent, Files, Running
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence
 from trio_sentinel.sim.fast.stream import WRITE_BYTES
 
@@ -22,6 +22,8 @@ class SideFiles:
     records: Control = Factory(Control)
     inode: int = 1
     """Of the directory. It changes when that is replaced."""
+    copies: int = 0
+    """How often an operator has copied files into it, which gives the base file new times."""
     resync_file_ms: int | None = None
     """When the temporary file of a full resynchronisation was created, if it exists."""
 
@@ -32,9 +34,10 @@ class SideFiles:
     def start(self, disk: Disk, now_s: int, *, is_master: bool) -> Title:
         """The notes for a server that is about to load its file."""
         file = disk.file if disk.mode is Persistence.AOF else None
+        files = self._look(disk, file)
         self.records, notes = control.starting(
-            self.records,
-            self._look(disk, has_files=file is not None),
+            control.inspected(self.records, files),
+            files,
             None if file is None or is_master else end_of(file),
             carried=None if file is None else file.rewrite.carried,
             flushes=disk.flushes,
@@ -42,24 +45,27 @@ class SideFiles:
         )
         return notes
 
-    def check(self, disk: Disk, *, is_current: bool, is_settled: bool) -> None:
-        """What ``serve/flushing.py`` does once a second."""
+    def check(self, disk: Disk, file: Dump, *, is_current: bool, is_settled: bool, is_loading: bool) -> None:
+        """What ``serve/flushing.py`` does once a second. `file` has what the server has written by now."""
         if disk.flushes or self.records.flushed is not None:
-            server = Running(disk.flushes, is_current=is_current, is_settled=is_settled)
-            self.records = control.checked(self.records, self._look(disk, has_files=True), server)
+            server = Running(disk.flushes, is_current=is_current, is_settled=is_settled, is_loading=is_loading)
+            self.records = control.checked(self.records, self._look(disk, file), server)
 
     def note_exit(self, disk: Disk, *, is_clean: bool = False) -> None:
         """``serve`` has seen its server exit."""
-        files = self._look(disk, has_files=disk.file is not None)
+        files = self._look(disk, disk.file)
         self.records = control.exited(self.records, files, Exit(is_clean=is_clean))
 
-    def _look(self, disk: Disk, *, has_files: bool) -> Files:
-        if not (has_files and disk.mode is Persistence.AOF):
+    def _look(self, disk: Disk, file: Dump | None) -> Files:
+        if file is None or disk.mode is not Persistence.AOF:
             return Files(is_enabled=disk.mode is Persistence.AOF)
+        sequence, size = file.rewrite.sequence, (file.data.commands - file.rewrite.data.commands) * WRITE_BYTES
         return Files(
             has_data=True,
             fingerprint=b"%d %d" % (self.inode, disk.writes),
             identity=f"{self.inode} {self.resync_file_ms}".encode(),
+            sizes=f"{sequence} {size}",
+            extent=Extent(sequence, f"{sequence}.incr", 0, size, f"{sequence}.base", (0, self.copies)),
         )
 
 

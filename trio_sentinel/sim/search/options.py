@@ -162,6 +162,8 @@ HOST_FAULTS = ("process crash", "reboot", "power failure")
 """Every run of the profile "init" has at least one of these ..."""
 INIT_FAULTS = {**dict.fromkeys(HOST_FAULTS, 0.6), "isolate host": 0.2, "partition": 0.2, "freeze server": 0.15}
 """... and this is how many of its runs have each fault."""
+OLDER_FILES_SHARE = 0.1
+"""In how many of its runs an operator copies older files over those of a server."""
 RELAY_FAULTS = {
     **dict.fromkeys(("isolate host", "partition", "brief partition", "power off server"), 0.6),
     **dict.fromkeys(("lossy link", "full listen queue", "operator switchover", "operator failover"), 0.2),
@@ -384,6 +386,7 @@ def _as_init_sets_up(seed: int) -> Options:
     chosen = [name for name, share in INIT_FAULTS.items() if rng.random() < share]
     if set(chosen).isdisjoint(HOST_FAULTS):
         chosen.append(rng.choice(HOST_FAULTS))
+    has_older_files = random.Random(f"older files {seed}").random() < OLDER_FILES_SHARE
     return Options(
         seed=seed,
         profile="init",
@@ -398,7 +401,7 @@ def _as_init_sets_up(seed: int) -> Options:
         repl_timeout_ms=60_000,
         resync_ms=rng.choice(((5, 50), (50, 300), (500, 3000))),
         valkey=rng.random() < 0.5,
-        weights=tuple((name, rng.choice((1, 2, 5))) for name in chosen),
+        weights=(*((name, rng.choice((1, 2, 5))) for name in chosen), *[("older files", 1)] * has_older_files),
         pause_ms=rng.choice((1500, 4000, 10_000)),
         faults_ms=rng.choice((10_000, 20_000, 40_000)),
         quiet_ms=rng.choice((0, 0, 30_000)),

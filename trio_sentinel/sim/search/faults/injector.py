@@ -120,6 +120,7 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "name with several addresses": addresses.share_name,
     "first file": sentinels.write_first_file,
     "old copy": servers.restore_old_copy,
+    "older files": servers.copy_older_files,
     "operator switchover": switchovers.switchover,
     "operator pause": orders.pause,
     "operator forget": orders.forget,

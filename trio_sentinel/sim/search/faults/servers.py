@@ -47,20 +47,26 @@ def _die_again(faults: Faults, server: FakeServer, life: int, times: int, limit_
     faults.world.after(length_ms + pause_ms, _die_again, faults, server, life + 1, times - 1, limit_ms, pause_ms)
 
 
-def restore_old_copy(faults: Faults) -> str:
-    """The machine of a server is restored from a copy, with the data and the role that it had then."""
+def restore_old_copy(faults: Faults, *, in_place: bool = False) -> str:
+    """The machine of a server is restored from a copy, with the data and the role that it had then. `in_place`: the
+    files are copied into the directory of the newer ones."""
     server = faults.server()
     age_ms, length_ms = faults.rng.choice((2000, 10_000, 30_000)), faults.rng.choice((300, 5000))
-    faults.world.after(age_ms, _restore, faults, server, server.copy(), length_ms)
+    faults.world.after(age_ms, _restore, faults, server, server.copy(), length_ms, in_place)
     return f"{server.address} reverts to its current data in {age_ms} ms"
 
 
-def _restore(faults: Faults, server: FakeServer, copy: Copy, length_ms: int) -> None:
+def copy_older_files(faults: Faults) -> str:
+    """A host loses power, and an operator copies an older backup over the server's files."""
+    return restore_old_copy(faults, in_place=True)
+
+
+def _restore(faults: Faults, server: FakeServer, copy: Copy, length_ms: int, in_place: bool) -> None:
     if faults.cluster.is_repaired:
         return
     if server.up:
         server.kill(with_host=True)
-    server.put_back(copy)
+    server.put_back(copy, in_place=in_place)
     faults.restart_later(server, length_ms)
 
 
