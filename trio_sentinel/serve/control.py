@@ -46,6 +46,8 @@ class Extent(NamedTuple):
     """Its inode and mtime."""
     base_ctime_ns: int | None = None
     """Reveals a copy that has kept the stamp. None if a hard link or a change of owner may explain a new one."""
+    dump_stamp: tuple[int, int] | None = None
+    """The inode and mtime of the dump. In a record: of the last one that was known to have no more than the files."""
 
 
 class Control(NamedTuple):
@@ -81,6 +83,8 @@ class Files(NamedTuple):
     extent: Extent | None = None
     unlisted: frozenset[str] = frozenset()
     """The files in the directory that the manifest does not name."""
+    is_dump_newest: bool = False
+    """Whether the dump got its name after the last write to the files."""
 
 
 class Running(NamedTuple):
@@ -96,6 +100,10 @@ class Running(NamedTuple):
     """It may cut its file then."""
     owes_rewrite: bool = False
     """Whether a rewrite has failed or has to wait."""
+    is_syncing: bool = False
+    """Whether it receives a snapshot."""
+    stores_snapshots: bool = True
+    """Whether it makes a snapshot its dump before it loads that (``repl-diskless-load disabled``)."""
 
 
 class Exit(NamedTuple):
@@ -115,9 +123,18 @@ def inspected(control: Control, files: Files) -> Control:
         return _unflushed(control)
     extent = control.extent or files.extent._replace(size=0)  # its end may be torn
     is_unchanged = not control.saw_exit or control.sizes_at_exit in (None, files.sizes)
-    if not (is_unchanged and _has_grown_from(extent, files)):
+    if not (is_unchanged and _has_grown_from(extent, files)) or _may_lack_snapshot(control, extent, files):
         return _unflushed(control)
-    return control._replace(extent=extent._replace(base_ctime_ns=None))  # a salvage may link it
+    # A salvage may link the base file.
+    return control._replace(extent=extent._replace(base_ctime_ns=None, dump_stamp=files.extent.dump_stamp))
+
+
+def _may_lack_snapshot(control: Control, old: Extent, files: Files) -> bool:
+    """Whether the server may have acknowledged a snapshot that is not in the files. A power failure can erase the
+    temporary file that shows this in the `identity`. But the server has flushed the snapshot as its dump before it
+    loaded it, and has not written to the files since. Its own dump looks the same, until the next check or write."""
+    is_new = files.extent is not None and files.extent.dump_stamp != old.dump_stamp
+    return is_new and files.is_dump_newest and not control.saw_exit
 
 
 def _has_grown_from(old: Extent, files: Files) -> bool:
@@ -186,18 +203,24 @@ def checked(control: Control, files: Files, server: Running) -> Control:
 
     A file that was cut stays incomplete until its server has copied a master, or has become one. A rewrite that has
     failed or has to wait leaves no trace in the `identity`."""
-    if not server.flushes or server.owes_rewrite or control.flushed not in (None, files.identity):
+    is_unnoticed = server.is_syncing and not server.stores_snapshots  # by `_may_lack_snapshot`
+    if not server.flushes or server.owes_rewrite or is_unnoticed or control.flushed not in (None, files.identity):
         return _unflushed(control)
     is_flushed = control.flushed is not None or (server.is_current and server.is_settled)
     if not is_flushed or server.is_loading or files.extent is None:
         return control
-    return control._replace(flushed=files.identity, extent=files.extent)
+    extent = files.extent
+    if server.is_syncing or not server.is_settled:  # a new dump may be a snapshot
+        extent = extent._replace(dump_stamp=None if control.extent is None else control.extent.dump_stamp)
+    return control._replace(flushed=files.identity, extent=extent)
 
 
 def exited(control: Control, files: Files, how: Exit) -> Control:
-    """The records after `serve` has seen its server exit."""
+    """The records after `serve` has seen its server exit, and has flushed what that has left."""
     if not files.is_enabled:
         return control
+    if control.extent is not None and files.extent is not None:  # a shutdown saves a dump, and ``stopped`` may be lost
+        control = control._replace(extent=control.extent._replace(dump_stamp=files.extent.dump_stamp))
     left = files.fingerprint if how.is_clean else None
     return control._replace(
         saw_exit=True,

@@ -50,6 +50,10 @@ def look(conf: ServerConf) -> Files:
         listed = data_files.listed_files(conf)
         unlisted = {path.name for path in data_files.aof_files(conf)} - {one.path.name for one in listed}
         files = files._replace(sizes=data_files.aof_sizes(conf), extent=_extent(listed), unlisted=frozenset(unlisted))
+        if files.extent is not None:
+            dump, written_ns = Path(conf.dump).stat(), max(_written_ns(one.path) for one in listed)
+            extent = files.extent._replace(dump_stamp=(dump.st_ino, dump.st_mtime_ns))
+            files = files._replace(extent=extent, is_dump_newest=dump.st_ctime_ns >= written_ns)
     return files
 
 
@@ -99,6 +103,7 @@ def note_exit(conf: ServerConf, how: Exit) -> None:
     before = read(conf)._replace(saw_exit=False)  # the record of an earlier exit describes other files
     if before.flushed is not None:
         with suppress(OSError):  # what the records say must outlast a power failure that follows
+            sync(conf.aof_dir)
             _sync_data(conf)
     with suppress(OSError):
         save(conf, before, control.exited(before, look(conf), how))
@@ -165,6 +170,12 @@ def _withdraw(record: Path) -> None:
     with suppress(FileNotFoundError):
         record.unlink()
         sync(record.parent)
+
+
+def _written_ns(path: Path) -> int:
+    with suppress(FileNotFoundError):
+        return path.stat().st_mtime_ns
+    return 0
 
 
 def _identity(conf: ServerConf) -> bytes:

@@ -24,6 +24,7 @@ PERIOD_S: Final = 1.0
 """CONFIG SET is noticed within this time ..."""
 OFF_PERIOD_S: Final = 10.0
 """... or this one if the server does not flush, so that nothing depends on it."""
+DISKLESS_LOAD: Final = "repl-diskless-load"
 CANNOT_RECORD: Final = "Cannot record that the server flushes, so a failover may wait for all hosts"
 
 
@@ -44,7 +45,7 @@ async def watch_flushing(server: OwnServer) -> None:
 
 async def _check(session: Session, server: OwnServer) -> bool:
     """Returns whether the server may be flushing. Redis 6 rejects the query, and never counts. Raises OSError."""
-    conf, reply = server.conf, await session.ask("CONFIG", "GET", *FLUSHING)
+    conf, reply = server.conf, await session.ask("CONFIG", "GET", *FLUSHING, DISKLESS_LOAD)
     if isinstance(reply, ErrorText) and reply.text.startswith("BUSY"):
         return True
     is_on = not isinstance(reply, ErrorText) and FLUSHING.items() <= fields_of(reply).items()
@@ -58,17 +59,19 @@ async def _check(session: Session, server: OwnServer) -> bool:
     await session.change_title(noted)
     if is_on and (files := await trio.to_thread.run_sync(control_files.look, conf)).identity is not None:
         if (info := await session.info("persistence", "replication")) is not None:
-            await trio.to_thread.run_sync(_record, conf, files, _running(info))
+            await trio.to_thread.run_sync(_record, conf, files, _running(info, fields_of(reply)))
     return is_on
 
 
-def _running(info: Fields) -> Running:
+def _running(info: Fields, settings: Fields) -> Running:
     state = (info.get("aof_enabled"), info.get("aof_rewrite_in_progress"), info.get("loading"))
     return Running(
         flushes=True,
         is_current=info.get("role") == "master" or info.get("master_link_status") == "up",
         is_settled=state == ("1", "0", "0"),
         is_loading=info.get("loading") != "0",
+        is_syncing=info.get("master_sync_in_progress") == "1",
+        stores_snapshots=settings.get(DISKLESS_LOAD, "disabled") == "disabled",
         owes_rewrite=info.get("aof_rewrite_scheduled") == "1",
     )
 

@@ -71,15 +71,29 @@ def test_a_weaker_setting_at_run_time_ends_the_evidence(lab, server, name, weak,
     assert not restarts_complete(lab, server)
 
 
-def test_a_file_is_complete_after_a_resynchronisation_only_if_it_has_the_new_data(lab, flavour, server) -> None:
+@pytest.mark.parametrize("loses_power", [False, True])
+def test_a_file_is_complete_after_a_resynchronisation_only_if_it_has_the_new_data(lab, flavour, server, loses_power):
     (source,) = served_servers(lab, "repl-diskless-sync-delay 0", count=1, flavour=flavour)
     source.spawn()
     lab.wait_until(lambda: source.role == "master", "the source runs")
     source.ask("MSET", *range(200))
     server.ask("CONFIG", "SET", "rdb-key-save-delay", "500000")
+    directory, records = (
+        folder(server),
+        {(path := file(server, one)): path.read_bytes() for one in ("flushed", "extent")},
+    )
     server.ask("REPLICAOF", "127.0.0.1", source.port)
     lab.wait_until(lambda: server.info("replication")["master_link_status"] == "up", "it has resynchronised")
     is_stored = not server.info("persistence")["aof_rewrite_in_progress"]  # Valkey 9.1 may keep the snapshot
+    if loses_power:  # before serve has looked again, and before the temporary file is on the disk
+        server.kill()
+        for path in (*directory.rglob("temp-*.incr"), *directory.glob("*.stopped")):
+            path.unlink()
+        for path, content in records.items():
+            path.write_bytes(content)
+        server.spawn()
+        lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+        assert notes(server).flushing.is_file_complete == is_stored
     for _ in range(2):
         assert restarts_complete(lab, server) == is_stored == (server.ask("DBSIZE") == 100)
 

@@ -49,6 +49,7 @@ def test_a_start_without_serve_has_the_saved_notes_of_an_earlier_process(replica
     replica.world.run_for(3000)
     replica.kill()
     replica.restart_without_serve(replica.cluster.new_id())
-    assert replica.up and Title.parse(replica.title.decode()) == saved
+    title = Title.parse(replica.title.decode())
+    assert replica.up and (title.position, title.flushing) == (saved.position, saved.flushing)
     replica.kill()
     assert restarted(replica).position.noted_at_s > saved.position.noted_at_s

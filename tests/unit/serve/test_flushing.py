@@ -17,7 +17,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Flushing
 from trio_sentinel.serve import control_files
-from trio_sentinel.serve.data_files import extent_file, flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.data_files import extent_file, flushed_file, incremental_paths, resync_file, stop_file
 from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing
 from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.server_conf import FLUSHING
@@ -45,7 +45,8 @@ class Server(Process):
         self.directory.mkdir()
         self.conf = evolve(files(self.directory, WRITE, WRITE), flushes=True, aof_file=str(directory / "a.aof"))
         (self.directory / "a.aof.1.base.rdb").write_bytes(b"base")
-        self.settings = FLUSHING | {TITLE_SETTING: "{title} relay=9379"}
+        self.conf = evolve(self.conf, dump=str(directory / "dump.rdb"))
+        self.settings = FLUSHING | {TITLE_SETTING: "{title} relay=9379", "repl-diskless-load": "disabled"}
         self.info = IDLE | {"role": "slave", "master_link_status": "up"}
         self.after_info = lambda: None
         self.log, self.synced = [], []
@@ -89,6 +90,12 @@ class Server(Process):
             path.unlink()
         if steps > 3:
             manifest.write_text(base + added)
+
+    def save_dump(self) -> None:
+        """Its own, or a snapshot of its master."""
+        (draft := self.directory.with_name("temp.rdb")).write_bytes(b"dump")
+        draft.replace(self.conf.dump)
+        wait_for_a_later_ctime(self.directory)
 
     def back_up(self) -> Path:
         backup = shutil.copytree(self.directory, self.directory.with_name("backup"))
@@ -332,3 +339,42 @@ async def test_the_record_is_that_of_release_0_4_0_and_counts_without_an_extent(
     assert flushed_file(server.conf).read_text() == f"[{server.directory.stat().st_ino}]"
     extent_file(server.conf).unlink()
     assert server.restarts_complete() and extent_file(server.conf).exists()
+
+
+@pytest.mark.parametrize("seen", [None, {"loading": 1}, {"master_sync_in_progress": 1}, {"aof_rewrite_in_progress": 1}])
+@pytest.mark.parametrize("has_restarted", [False, True])
+async def test_a_snapshot_is_detected_although_the_temporary_file_is_lost(server, autojump_clock, seen, has_restarted):
+    await server.watch()
+    assert not has_restarted or server.restarts_complete()
+    server.save_dump()
+    if seen is not None:
+        server.info |= seen
+        await server.watch()
+    assert not server.restarts_complete()
+
+
+@pytest.mark.parametrize("since", ["a check", "a write", "a rewrite", "an exit", "an exit whose record is lost"])
+async def test_a_dump_leaves_the_files_complete_after(server, autojump_clock, since):
+    await server.watch()
+    server.save_dump()
+    match since:
+        case "a check":
+            await server.watch()
+        case "a write":
+            server.append()
+        case "a rewrite":
+            server.rewrite()
+        case _:
+            note_stop(server.conf)
+    if "lost" in since:
+        stop_file(server.conf).unlink()
+    assert server.restarts_complete() and server.restarts_complete()
+
+
+@pytest.mark.parametrize(("load", "is_complete"), [("disabled", True), ("swapdb", False)])
+async def test_a_transfer_leaves_the_files_complete_if_its_end_will_show(server, autojump_clock, load, is_complete):
+    await server.watch()
+    server.settings["repl-diskless-load"] = load
+    server.info |= {"master_link_status": "down", "master_sync_in_progress": 1}
+    await server.watch()
+    assert server.restarts_complete() is is_complete

@@ -519,6 +519,7 @@ class Node:
         if start.full and start.loading_ms and self.condition is Condition.WELL:
             before = evolve(self.stream, resumable=False, backlog_from=None)
             self.save()  # an append-only file keeps the old data until the copy is loaded
+            self.side_files.receive_snapshot()
             self._begin_load(start.loading_ms, before, at_start=False)
             self.thread.block(self._storing_ms)
         if start.full:
@@ -632,6 +633,7 @@ class Node:
     def _end_first_rewrite(self, rewrite: Rewrite) -> None:
         if rewrite is self._first_rewrite:
             self._first_rewrite = self.side_files.resync_file_ms = None
+            self.side_files.is_dump_newest = False
             self.save()
             self.thread.block(MANIFEST_FSYNCS * self.hardware.fsync_ms)
 
@@ -741,6 +743,8 @@ class Node:
         if self.up and self.disk.survives(power_failure=with_host):
             self.save()
         self._current_at_ms = self.current_at_ms
+        if with_host and self._first_rewrite is not None and self._first_rewrite.data.commands == self.data.commands:
+            self.side_files.resync_file_ms = None  # only the fsync of a write makes the new file last
         if self.up and self.is_served:
             self._notes = self.notes
             if not with_host:

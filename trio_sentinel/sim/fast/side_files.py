@@ -26,10 +26,17 @@ class SideFiles:
     """How often an operator has copied files into it, which gives the base file new times."""
     resync_file_ms: int | None = None
     """When the temporary file of a full resynchronisation was created, if it exists."""
+    snapshots: int = 0
+    """How many the server has received, and made its dump. Its own dumps are not simulated."""
+    is_dump_newest: bool = False
 
     def replace_directory(self) -> None:
         """An operator deletes the directory, or puts a copy in its place."""
         self.inode, self.resync_file_ms = self.inode + 1, None
+
+    def receive_snapshot(self) -> None:
+        """The server flushes it as its dump, before it loads it."""
+        self.snapshots, self.is_dump_newest = self.snapshots + 1, True
 
     def start(self, disk: Disk, now_s: int, *, is_master: bool) -> Title:
         """The notes for a server that is about to load its file."""
@@ -60,12 +67,14 @@ class SideFiles:
         if file is None or disk.mode is not Persistence.AOF:
             return Files(is_enabled=disk.mode is Persistence.AOF)
         sequence, size = file.rewrite.sequence, (file.data.commands - file.rewrite.data.commands) * WRITE_BYTES
+        dump = (0, self.snapshots)
         return Files(
             has_data=True,
             fingerprint=b"%d %d" % (self.inode, disk.writes),
             identity=f"{self.inode} {self.resync_file_ms}".encode(),
             sizes=f"{sequence} {size}",
-            extent=Extent(sequence, f"{sequence}.incr", 0, size, f"{sequence}.base", (0, self.copies)),
+            extent=Extent(sequence, f"{sequence}.incr", 0, size, f"{sequence}.base", (0, self.copies), None, dump),
+            is_dump_newest=self.is_dump_newest,
         )
 
 
