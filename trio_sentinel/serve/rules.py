@@ -330,6 +330,13 @@ def _is_first_start(standing: Standing | Address, saved: Saved, votes: Sequence[
     return bool(standing.durable) or not saved.any
 
 
+def successor_of(master: Address, votes: Sequence[Vote]) -> Address | None:
+    """The master that has replaced `master`, if a sentinel advertises one under a higher config epoch."""
+    epoch = max((one.config_epoch for one in votes if one.master == master), default=0)
+    newest = max(votes, key=lambda one: one.config_epoch, default=None)
+    return newest.master if newest is not None and newest.config_epoch > epoch else None
+
+
 def may_be_replaced(votes: Sequence[Vote]) -> bool:
     """Whether an election is newer than the advertised master. Its leader may have promoted another server without
     having announced it. Every majority has one of that leader's voters."""

@@ -11,7 +11,7 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import control, control_files
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
+from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step, successor_of
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.timing import REPLICA_POLL_S, SENTINEL_POLL_S
@@ -42,6 +42,9 @@ async def find_master(
         standing = await wait_standing(sentinels, conf, log, thorough=not saved.any)
         named = standing.address if isinstance(standing, Standing) else standing
         votes = await sentinels.votes(named) if starting else None
+        # The combined view may have only a sentinel without state, which meets the others only once this server runs.
+        if (newer := successor_of(named, votes or ())) is not None and not await is_here(newer, conf):
+            standing = newer
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
         continues = not_restored and control.was_master(control_files.read(conf), control_files.look(conf))
         step = next_step(

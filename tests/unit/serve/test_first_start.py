@@ -65,3 +65,15 @@ async def test_one_sentinel_that_knows_of_data_outweighs_two_without_state(
     balance(deployment, monkeypatch)
     found = await (role(deployment, BALANCER, count=3) if is_balanced else role(deployment))
     assert (DETACHED if isinstance(found, Address) and detach_address.is_mark(found) else found) == expected
+
+
+@pytest.mark.parametrize("durable", [0, 1])
+async def test_a_rebuilt_master_follows_its_successor_although_its_sentinel_has_not_met_the_others(
+    deployment: Deployment, autojump_clock, monkeypatch, durable
+) -> None:
+    deployment.report(durable=durable, peers={})
+    for sentinel in deployment.sentinels[1:]:
+        sentinel.master, sentinel.replicas, sentinel.fields = OTHER, {ME: "s_down,slave"}, {"config-epoch": "1"}
+    balance(deployment, monkeypatch)
+    assert await role(deployment, BALANCER, count=3) == OTHER
+    assert not deployment.requests("FAILOVER")
