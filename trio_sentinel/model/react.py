@@ -27,7 +27,6 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
@@ -77,7 +76,7 @@ def _candidate_prepared(s: Situation, event: e.CandidatePrepared) -> Iterator[Ef
 
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     master = _master(s, event)
-    has_relay = Title.of(s.server(master).durability.settings).relay_port is not None and not event.everybody
+    has_relay = s.server(master).notes.relay_port is not None and not event.everybody
     yield PauseWriters(master.link(), event.pause_ms, everybody=event.everybody, drains_relay=has_relay)
     assert master.failover is not None and master.failover.promoted is not None
     if not event.everybody:

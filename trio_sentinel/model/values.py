@@ -327,7 +327,7 @@ class Flushing(NamedTuple):
 
 
 class MarkerReading(NamedTuple):
-    """What a server reports about its position. Notes may be out of date, because CONFIG REWRITE saves them."""
+    """What a server reports about its position. The key and the notes are from one transaction."""
 
     key: Position | None = None
     at_start: FileEnd | None = None
@@ -383,6 +383,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Whether it is still loading its data."""
     uptime_ms: Millis | None = None
     """For how long the process has run."""
+    started_at_s: int | None = None
+    """When it was started, by its own clock."""
     unusable: tuple[str, ...] = ()
     """Replicas whose addresses were unusable, as they are written there."""
     aof_bytes: int | None = None

@@ -22,7 +22,6 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.provenance import Conflict, Provenance, ProvenanceNote, conflict
 from trio_sentinel.model.records.title import TITLE_SETTING, Stage, Title
-from trio_sentinel.model.servers.data.file_starts import LAUNCH_S
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import control_files, provenance
@@ -69,11 +68,11 @@ async def ask_master(master: Address, access: Access) -> Report | None:
         return Report() if error.reason.code in (*WRONG_LOGIN, Code.CLIENT_TURNED_AWAY.code) else None
     if not isinstance(text, str) or isinstance(settings, ErrorText):
         return Report()
-    info, note = info_fields(text), Title.of(fields_of(settings)).provenance
+    info = info_fields(text)
     started_at_s = number(info, "server_time_usec") // 10**6 - number(info, "uptime_in_seconds")
-    is_own = note is not None and abs(note.started_at_s - started_at_s) <= LAUNCH_S  # CONFIG REWRITE saves notes
+    note = Title.of(fields_of(settings)).of_process(started_at_s).provenance
     replids = (str(info.get("master_replid")), str(info.get("master_replid2")))
-    return Report(note.value if note is not None and is_own else None, replids)
+    return Report(note.value if note is not None else None, replids)
 
 
 @define(eq=False)

@@ -73,7 +73,7 @@ _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_sched
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _NO_SAVES: Final = b"\r\nrdb_saves:0\r"
 _REPLICA_LINE: Final = re.compile(rb"\nslave[0-9]+:([^\r\n]*)")
-_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:([0-9]{1,13})\r")
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:(-?[0-9]{1,13})\r")
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
@@ -212,6 +212,7 @@ def _reading(
         replid2_until=-1 if until is None else until,
         keys=keys,
         uptime_ms=_uptime_ms(text),
+        started_at_s=_started_at_s(text),
         loading=loading,
         aof_bytes=aof_bytes,
         aof_rewriting=aof_bytes is not None and any(_persisted(text, persistence, key) for key in _REWRITE_KEYS),
@@ -242,8 +243,14 @@ def _has_never_saved(text: bytes, persistence: int, saved_at_s: int | None) -> b
     start. Both times are whole seconds."""
     if text.find(_NO_SAVES, persistence, persistence + _PERSISTENCE_SECTION) < 0:
         return False
+    started_at_s = _started_at_s(text)
+    return started_at_s is None or (saved_at_s or 0) <= started_at_s + 1
+
+
+def _started_at_s(text: bytes) -> int | None:
+    """The uptime is negative if the clock was set back."""
     clock = _CLOCK.search(text, 0, SERVER_SECTION)
-    return clock is None or (saved_at_s or 0) <= int(clock[1]) - int(clock[2]) + 1
+    return None if clock is None else int(clock[1]) - int(clock[2])
 
 
 def _refusal_counts(text: bytes, persistence: int) -> RefusalCounts | None:

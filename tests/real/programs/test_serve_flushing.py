@@ -11,8 +11,9 @@ from tests.lab.harness.served import served_servers
 from tests.lab.harness.servers import FLAVOURS
 from tests.real.programs.test_serve_position import notes, read_position, served_replica, title_after_restart
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.model.servers.data.file_starts import LAUNCH_S, started_at_s
+from trio_sentinel.model.records.title import LAUNCH_S
 from trio_sentinel.model.values import Marker
+from trio_sentinel.wire import readings
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.parametrize("flavour", FLAVOURS), pytest.mark.long]
 
@@ -43,7 +44,7 @@ def test_a_file_is_complete_until_it_is_replaced_by_a_copy(lab, server) -> None:
     assert restarts_complete(lab, server)
     assert restarts_complete(lab, server)
     info = "".join(f"\n{name}:{value}\r" for name, value in server.info("server").items())
-    assert abs(started_at_s(info.encode()) - notes(server).flushing.started_at_s) <= LAUNCH_S
+    assert abs(readings.info(info.encode()).started_at_s - notes(server).flushing.started_at_s) <= LAUNCH_S
     files = folder(server) / server.client.config_get("appenddirname")["appenddirname"]
     shutil.copytree(files.rename(files.with_name("original")), files)
     assert not restarts_complete(lab, server)

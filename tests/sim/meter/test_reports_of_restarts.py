@@ -177,11 +177,10 @@ def test_the_note_of_a_clean_stop_counts_for_one_start(started_at_s: int, is_cle
     master = next(iter(cluster.sentinels.values())).master("mymaster")
     start = FileStart(
         seen_at_ms=0,
-        started_at_s=started_at_s,
         entry=master.ledger.entries[-1],
         writer=master.address,
         has_only_file=True,
-        title=Title(clean_start_s=1000).render(),
+        notes=Title(clean_start_s=1000).of_process(started_at_s),
     )
     assert file_starts.is_clean(start) is is_clean
 

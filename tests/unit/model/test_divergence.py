@@ -11,6 +11,7 @@ from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, m
 from trio_sentinel.model import events as e
 from trio_sentinel.model.inputs import SalvageEnded, SettingHeard
 from trio_sentinel.model.records.loss import Loss, SalvageResult
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data import divergence, file_starts
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, InfoReading, ServerLink
@@ -309,7 +310,8 @@ def test_a_restore_is_reported_as_one_unless_the_note_is_of_an_earlier_process(n
     (observed,) = kit.engine.observations.masters.values()
     start = observed.servers[MASTER].file_start
     assert start is not None
-    start.started_at_s, start.title = 5000, f"{{title}} restored={noted_at_s}"
+    observed.servers[MASTER].started_at_s = 5000
+    kit.hear(SettingHeard(ServerLink(NAME, MASTER), "proc-title-template", f"{{title}} restored={noted_at_s}"))
     loss = after(kit, again)
     assert (loss.why, loss.confirmed) == expected
 
@@ -321,7 +323,7 @@ def test_a_restore_has_one_report_even_if_the_last_process_had_two_ids() -> None
     server = observed.servers[MASTER]
     server.holdings["before its first replica"] = copy(server.holdings["A"])
     kit.info(MASTER, again := old_master(500, run_id=RESTARTED, replid="C", aof_bytes=77))
-    server.file_start.started_at_s, server.file_start.title = 5000, "{title} restored=5000"
+    server.file_start.notes = Title(restored_start_s=5000)
     assert after(kit, again).why == file_starts.RESTORED
 
 

@@ -12,7 +12,6 @@ from tests.unit.model.durable_views import (
     MARKER,
     NEW,
     NEXT,
-    NOW,
     OLD,
     OLD_MARKER,
     OTHER,
@@ -34,14 +33,12 @@ from tests.unit.model.durable_views import (
 )
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.records.ledger import NO_END, Entry, Fork, Point
-from trio_sentinel.model.records.loss import FileStart
 from trio_sentinel.model.servers.durable import (
     fence,
     markers,
 )
 from trio_sentinel.model.values import Applied, FileEnd, Marker, Position
 
-START = FileStart(seen_at_ms=NOW, started_at_s=600, entry=ENTRIES[-1], writer=M, has_only_file=True)
 THREE_EPOCHS = (Entry(OTHER, 0), *ENTRIES)
 
 
@@ -138,8 +135,7 @@ FILES = {
     "a skipped transaction": (file(30, key=EARLIER), Marker(MARKER, 30)),
     "a key after the note": (file(30, key=LATER), Marker(LATER)),
     "the same offset in a later epoch": (file(30, key=Position(3, 1000)), Marker(Position(3, 1000))),
-    "a note of another start": (file(30, key=EARLIER, file_start=START), None),
-    "a note of an unknown start": (file(key=EARLIER, at_start=FileEnd(MARKER, 30), file_start=START), None),
+    "a note of an unknown start": (file(key=EARLIER, at_start=FileEnd(MARKER, 30)), None),
 }
 RUNNING = {
     "counted": (running(tail=30), Marker(MARKER, 30)),

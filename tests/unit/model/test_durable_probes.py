@@ -32,11 +32,12 @@ from trio_sentinel.model.observe.probes import markers as marker_probe
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.loss import FileStart
 from trio_sentinel.model.records.override_kinds import Pause
-from trio_sentinel.model.records.title import TITLE_SETTING
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import fence, markers, originals
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Failover, FailoverMode, WaitingForPromotion
 from trio_sentinel.model.values import MarkerReading, PeerLink, ServerLink
+from trio_sentinel.wire.marker import with_notes
 
 TO_M, TO_A = ServerLink(NAME, M), ServerLink(NAME, A)
 FOREIGN = {"foreign_reason": "other data"}
@@ -321,6 +322,18 @@ def test_in_default_mode_the_title_is_read_after_a_restart_or_a_skipped_restore(
     assert sent(view, read_title) == []
 
 
+@pytest.mark.parametrize(("started_at_s", "is_own"), [(None, True), (30, True), (90, True), (29, False), (91, False)])
+def test_the_notes_of_another_process_are_dropped_however_they_arrive(started_at_s, is_own) -> None:
+    title = "position=2:1000+5 since=50,noted=60 flushes=1,complete=1,started=60 stopped=clean,started=60 restored=60"
+    title += " provenance=7:1,started=60 relay=9379"
+    start = FileStart(seen_at_ms=NOW, entry=ENTRIES[-1], writer=M, has_only_file=True)
+    view = View(file(file_start=start, started_at_s=started_at_s))
+    fence_probe.answered(view.s, i.SettingHeard(TO_M, TITLE_SETTING, title))
+    marker_probe.heard(view.s, i.MarkerHeard(TO_M, with_notes(LATER, title)))
+    assert view[M].notes == start.notes == (Title.parse(title) if is_own else Title(title, relay_port=9379))
+    assert view[M].durability.marker == with_notes(LATER, title * is_own)
+
+
 @pytest.mark.parametrize(
     ("reply", "expected"), [({"name": TITLE_SETTING, "value": "x"}, "x"), ({"error": "NOPERM"}, "")]
 )
@@ -331,7 +344,7 @@ def test_a_loss_report_uses_the_first_title_after_a_start_from_a_file(reply, exp
     assert sent(view, read_title) == []
     for fields in ({"name": fence.REQUIRED, "value": "1"}, reply, {"name": TITLE_SETTING, "value": "later"}):
         fence_probe.answered(view.s, i.SettingHeard(TO_M, **fields))
-    assert start.title == expected
+    assert start.notes.source == expected
 
 
 def test_a_sentinel_remembers_that_clients_have_used_wait() -> None:

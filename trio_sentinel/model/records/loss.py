@@ -8,6 +8,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias, TypeVar
 from msgspec import Struct
 
 from trio_sentinel.model.records.ledger import Entry, Point
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.values import Address, Epoch, Millis
 from trio_sentinel.terminal import counted
@@ -93,8 +94,6 @@ class FileStart(Struct, eq=False, kw_only=True):
     """A process that has started from an append-only file (``file_starts.py``)."""
 
     seen_at_ms: Millis
-    started_at_s: int | None = None
-    """By the server's own clock."""
     replid: str | None = None
     """Its replication ID if it was first seen as a replica. A promotion changes that ID."""
     entry: Entry
@@ -107,8 +106,8 @@ class FileStart(Struct, eq=False, kw_only=True):
     was_cut: bool = False
     """Whether the process before it had only a file that may have been cut."""
     is_asked: bool = False
-    title: str | None = None
-    """Its process title; empty if it refuses to report that."""
+    notes: Title | None = None
+    """Those about this process in its first title; none if it refuses to report that."""
     awaits_writer: bool = False
     """Whether it was promoted after a clean stop, and the writer's file has not been compared with its own."""
 

@@ -16,8 +16,8 @@
 | ``migration`` | ``import`` | at each step | never |
 
 CONFIG REWRITE saves the title, and only a ``serve`` that knows a note removes it. So a note that vouches for data names
-its process, by time or by run ID. A server has no compare-and-set for settings, so a writer reads the title immediately
-before it writes, and changes only its own notes.
+its process, by run ID or by time (`Title.of_process`). A server has no compare-and-set for settings, so a writer reads
+the title immediately before it writes, and changes only its own notes.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ import enum
 import re
 from collections.abc import Callable, Mapping
 from functools import lru_cache
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
@@ -37,6 +38,8 @@ from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Mark
 TITLE_SETTING: Final = "proc-title-template"
 """Servers before Redis 6.2 do not have it."""
 DEFAULT_TITLE: Final = "{title} {listen-addr} {server-mode}"
+LAUNCH_S: Final = 30
+"""A server starts within this time of the notes that ``serve`` gives it."""
 
 
 class Stage(enum.StrEnum):
@@ -106,6 +109,10 @@ class Title(Struct, frozen=True):
         """The title among a server's settings; empty if it has not reported one."""
         return Title.parse(settings.get(TITLE_SETTING, ""))
 
+    def of_process(self, started_at_s: int | None) -> Title:
+        """Without the notes of other processes than the one that was started then, by the server's clock."""
+        return self if started_at_s is None else _of_process(self, started_at_s)
+
     def render(self) -> str:
         """The source, with each changed note removed and then appended after a space. All other bytes stay."""
         text, before = self.source, Title.parse(self.source)
@@ -129,6 +136,14 @@ class Title(Struct, frozen=True):
         return replace(self, clean_start_s=now_s) if self.position is None or self.position.is_whole else self
 
 
+@lru_cache(maxsize=1024)
+def _of_process(title: Title, started_at_s: int) -> Title:
+    values = ((note, getattr(title, note.field)) for note in NOTES)
+    times = ((note, note.time_of(value)) for note, value in values if value is not None)
+    foreign = (note.field for note, at_s in times if at_s is not None and abs(at_s - started_at_s) > LAUNCH_S)
+    return replace(title, **dict.fromkeys(foreign))
+
+
 class Lifetime(enum.Enum):
     """Whether ``serve`` removes a note when it starts the server, or leaves that to the note's writer."""
 
@@ -146,6 +161,8 @@ class Note(NamedTuple):
     """A regular expression, whose groups are the arguments of `parse`."""
     parse: Callable[..., Any]
     render: Callable[[Any], str] = str
+    time_of: Callable[[Any], int | None] = lambda _: None
+    """The start of the process that a value is about, if it names one."""
 
     @property
     def pattern(self) -> re.Pattern[str]:
@@ -163,6 +180,8 @@ _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
 _PROVENANCE: Final = f"{_N}:{_N}(,replaces)?,started={_N}"
 _MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
+_NOTED: Final = attrgetter("noted_at_s")
+_STARTED: Final = attrgetter("started_at_s")
 
 
 def _parse_position(
@@ -229,15 +248,15 @@ def _render_migration(note: Migration) -> str:
 
 
 NOTES: Final = (
-    Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position),
-    Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format),
+    Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position, _NOTED),
+    Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format, int),
     Note("unrestored", "unrestored", Lifetime.PROCESS, "([a-z]{1,16})", str),
-    Note("restored", "restored_start_s", Lifetime.PROCESS, _N, int),
+    Note("restored", "restored_start_s", Lifetime.PROCESS, _N, int, str, int),
     Note("relay", "relay_port", Lifetime.PROCESS, "([0-9]{1,5})", int),
     Note("carried", "carried", Lifetime.PROCESS, rf"{_N}:{_N}:{_N}\+{_N}", _parse_carried, _render_carried),
-    Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing),
+    Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing, _STARTED),
     Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
-    Note("provenance", "provenance", Lifetime.PROCESS, _PROVENANCE, _parse_provenance, _render_provenance),
+    Note("provenance", "provenance", Lifetime.PROCESS, _PROVENANCE, _parse_provenance, _render_provenance, _STARTED),
     Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
     Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),
     Note("migration", "migration", Lifetime.UNTIL_REMOVED, _MIGRATION, _parse_migration, _render_migration),

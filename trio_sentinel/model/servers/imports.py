@@ -10,7 +10,7 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage, Title
+from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import LINK_STATE, Address, Millis, Role
@@ -41,7 +41,7 @@ def blockers(s: Situation, master: Master) -> Iterator[Reason]:
 
 def is_cutting_over(observed: ServerObservation) -> bool:
     """Whether ``import`` has begun to fence the server that this one copies."""
-    note = Title.of(observed.durability.settings).migration
+    note = observed.notes.migration
     return note is not None and note.stage is Stage.CUTOVER
 
 
@@ -55,7 +55,7 @@ def source_silent_ms(observed: ServerObservation) -> Millis:
 def unfinished(s: Situation, master: Master) -> Migration | None:
     """The newest record in the titles that were read, unless its import has ended."""
     servers = s.observations.masters[master.name].servers.values()
-    note = max(filter(None, (Title.of(one.durability.settings).migration for one in servers)), default=None)
+    note = max(filter(None, (one.notes.migration for one in servers)), default=None)
     return note if note is not None and note.stage in (Stage.COPYING, Stage.CUTOVER) else None
 
 
@@ -84,11 +84,9 @@ def _may_be_noted(s: Situation, master: Master, source: Address) -> bool:
     if TITLE_SETTING not in observed.durability.settings and copies_outside_server(s, master):
         if s.now_ms - master.role_since_ms < s.state.timing.publish_period_ms:
             return True
-    notes = (
-        Title.of(s.server(master, one).durability.settings).migration for one in (master.address, *master.replicas)
-    )
+    notes = (s.server(master, one).notes.migration for one in (master.address, *master.replicas))
     sources = (one.source for one in notes if one is not None and one.stage in (Stage.COPYING, Stage.CUTOVER))
-    return Title.of(observed.durability.settings).before_import is not None or str(source) in sources
+    return observed.notes.before_import is not None or str(source) in sources
 
 
 def is_copied_hello(state: SentinelState, heard: HelloHeard) -> bool:
@@ -130,7 +128,6 @@ def was_redirected_empty(s: Situation, master: Master) -> bool:
 def _is_intended(observed: ServerObservation) -> bool:
     """Whether ``import`` has announced the copy, or the source has answered. INFO does not tell a dead address from a
     source that prepares its snapshot, but ROLE does. If the server denies that, the copy is not interrupted."""
-    settings = observed.durability.settings
-    is_unreached = settings.get(LINK_STATE) in ("connect", "connecting")
-    is_announced = Title.of(settings).before_import is not None
+    is_unreached = observed.durability.settings.get(LINK_STATE) in ("connect", "connecting")
+    is_announced = observed.notes.before_import is not None
     return is_announced or observed.syncing_at_ms >= observed.conf_changed_at_ms or not is_unreached

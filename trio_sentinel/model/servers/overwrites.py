@@ -6,9 +6,7 @@ from __future__ import annotations
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records import provenance
 from trio_sentinel.model.records.provenance import Conflict, Provenance
-from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data import positions
-from trio_sentinel.model.servers.data.file_starts import LAUNCH_S, started_at_s
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Role
@@ -60,5 +58,5 @@ def _is_passed_over(master: Master, observed: ServerObservation) -> bool:
 
 
 def _provenance_of(observed: ServerObservation) -> Provenance | None:
-    note, at_s = Title.of(observed.durability.settings).provenance, started_at_s(observed.info_text)
-    return note.value if note is not None and (at_s is None or abs(at_s - note.started_at_s) <= LAUNCH_S) else None
+    note = observed.notes.provenance
+    return note.value if note is not None else None

@@ -12,7 +12,6 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because
-from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Members, Millis, RelayAnswer, RunId
@@ -29,7 +28,7 @@ def port_of(s: Situation, observed: ServerObservation) -> int | None:
     if s.state.extras.relay.is_off(observed.master):
         return None
     reported = observed.address._replace(host=s.state.announced_host(observed.address.host))
-    return s.state.extras.relay.port_of(observed.master, reported) or Title.of(observed.durability.settings).relay_port
+    return s.state.extras.relay.port_of(observed.master, reported) or observed.notes.relay_port
 
 
 def failing(s: Situation, master: Master) -> tuple[Address, ...]:

@@ -123,4 +123,5 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         loading=server.loading,
         loading_left_ms=None if load is None else (load.began_ms + load.length_ms - server.world.now_ms) // 1000 * 1000,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
+        started_at_s=server.started_at_ms // 1000,
     )

@@ -25,6 +25,7 @@ def info_text(server: FakeServer) -> bytes:
         "os:Linux",
         f"run_id:{reading.run_id}",
         f"tcp_port:{server.address.port}",
+        f"server_time_usec:{(reading.started_at_s or 0) + (reading.uptime_ms or 0) // 1000}000000",
         f"uptime_in_seconds:{(reading.uptime_ms or 0) // 1000}",
         "",
         "# Clients",

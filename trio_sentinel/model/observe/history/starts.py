@@ -5,7 +5,7 @@ from __future__ import annotations
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, Restart, ServerObservation
 from trio_sentinel.model.records.loss import FileStart
 from trio_sentinel.model.servers.data import divergence
-from trio_sentinel.model.servers.data.file_starts import is_complete, started_at_s
+from trio_sentinel.model.servers.data.file_starts import is_complete
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -59,12 +59,11 @@ def _begin(
         return None
     return FileStart(
         seen_at_ms=s.now_ms,
-        started_at_s=started_at_s(observed.info_text),
         replid=None if data.as_master else reading.replid,
         entry=entry,
         writer=master.address,
         has_only_file=has_only_file,
-        was_cut=last is not None and last.has_only_file and last.title is not None and not is_complete(last),
+        was_cut=last is not None and last.has_only_file and last.notes is not None and not is_complete(last),
     )
 
 

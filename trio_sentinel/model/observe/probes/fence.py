@@ -13,7 +13,7 @@ from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.links import PENDING_LIMIT
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
-from trio_sentinel.model.records.title import TITLE_SETTING
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers import identity, imports, overwrites
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import restores
@@ -70,7 +70,7 @@ def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) 
     known, start = observed.durability, observed.file_start
     if known.settings_asked_at_ms is not None or observed.foreign_reason:
         return
-    if start is not None and start.title is None and not start.is_asked:
+    if start is not None and start.notes is None and not start.is_asked:
         start.is_asked = True
     else:
         is_with_info = observed.polling.sent_at_ms == s.now_ms != known.title_asked_at_ms and not observed.loading
@@ -175,8 +175,8 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     if heard.has_waits:
         s.lineage(s.state.masters[heard.link.master]).uses_wait = True
     known, start = observed.durability, observed.file_start
-    if start is not None and start.title is None and (heard.error or heard.name == TITLE_SETTING):
-        start.title = heard.value
+    if start is not None and start.notes is None and (heard.error or heard.name == TITLE_SETTING):
+        start.notes = Title.parse(heard.value).of_process(observed.started_at_s)
     if heard.error:
         known.settings_error = heard.error
         return None

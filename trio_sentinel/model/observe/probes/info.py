@@ -285,6 +285,7 @@ def _note_reply(s: Situation, observed: ServerObservation, size: int) -> None:
 def _note_reading(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, text: bytes) -> None:
     """The fields that are neither about its own master nor about its data."""
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
+    observed.started_at_s = reading.started_at_s
     observed.loaded_at_ms = None if reading.loading_left_ms is None else s.now_ms + reading.loading_left_ms
     observed.info_text, observed.profile = text, None
     observed.listed, observed.heard_ago_ms, observed.zone = reading.replicas, reading.heard_ago_ms, reading.zone

@@ -8,6 +8,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, ReadMarker, WriteMarker
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.observe.probes import new_connections
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.durable import detach_address, fence, markers, membership
@@ -95,7 +96,9 @@ def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:
         known.marker_detached_at_ms = None
     elif known.marker_detached_at_ms is None or known.marker_read_at != known.marker_asked_at:
         known.marker_detached_at_ms = s.now_ms
-    known.marker, known.marker_read_at, known.marker_asked_at = told.marker, known.marker_asked_at, None
+    own = Title(position=told.marker.at_start, flushing=told.marker.flushing).of_process(observed.started_at_s)
+    known.marker = told.marker._replace(at_start=own.position, flushing=own.flushing)
+    known.marker_read_at, known.marker_asked_at = known.marker_asked_at, None
     known.marker_heard_at_ms = s.now_ms
     s.due_sooner.append(observed)  # its data may have changed meanwhile
     return observed.masters

@@ -7,7 +7,6 @@ the server's process title whether the file is flushed or as a clean shutdown le
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
@@ -22,9 +21,6 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import FileEnd, Marker
 
-LAUNCH_S: Final = 30
-"""A server starts within this time of the notes that ``serve`` gives it."""
-_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:(-?[0-9]{1,13})\r")
 TITLE_MS: Final = 3000
 """A report waits this long for a server's title."""
 
@@ -42,32 +38,18 @@ IN_FILES: Final = "nowhere, unless another server's file had them. Run trio-sent
 
 def is_clean(start: FileStart | None) -> bool:
     """Whether a server is known to have started with the files of a clean shutdown."""
-    if start is None or start.was_cut or (noted_at_s := _notes(start).clean_start_s) is None:
-        return False
-    return is_of_this_start(start, noted_at_s)
+    return start is not None and not start.was_cut and _notes(start).clean_start_s is not None
 
 
 def is_complete(start: FileStart | None) -> bool:
     """Whether a server is known to have started with all the data that it had acknowledged."""
     note = None if start is None else _notes(start).flushing
-    return is_clean(start) or (
-        note is not None and note.is_file_complete and is_of_this_start(start, note.started_at_s)
-    )
+    return is_clean(start) or (note is not None and note.is_file_complete)
 
 
 def is_restored(start: FileStart) -> bool:
     """Whether a server is known to have started from a backup."""
-    return (noted_at_s := _notes(start).restored_start_s) is not None and is_of_this_start(start, noted_at_s)
-
-
-def started_at_s(info: bytes) -> int | None:
-    """When a server was started, by its own clock."""
-    return None if (found := _CLOCK.search(info)) is None else int(found[1]) - int(found[2])
-
-
-def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
-    """Whether a note of ``serve`` may be about the present process. Both times are from the server's clock."""
-    return start is None or start.started_at_s is None or abs(start.started_at_s - noted_at_s) <= LAUNCH_S
+    return _notes(start).restored_start_s is not None
 
 
 def have_replicated_bytes(counts: Iterable[FileEnd | Marker | None]) -> bool:
@@ -87,7 +69,7 @@ def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Coll
 def awaits_title(s: Situation, observed: ServerObservation) -> bool:
     """Whether a restarted server is about to report its title, or the journal to show how it has stopped."""
     start = observed.file_start
-    return start is not None and None in (start.title, observed.had_exited) and s.now_ms - start.seen_at_ms < TITLE_MS
+    return start is not None and None in (start.notes, observed.had_exited) and s.now_ms - start.seen_at_ms < TITLE_MS
 
 
 def has_all_data(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> bool:
@@ -154,7 +136,7 @@ def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
 
 
 def _notes(start: FileStart) -> Title:
-    return Title.parse(start.title or "")
+    return start.notes or Title()
 
 
 def _ends(*starts: FileStart) -> list[tuple[int, int, int] | None]:

@@ -9,17 +9,15 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.title import Title
-from trio_sentinel.model.servers.data.file_starts import LAUNCH_S, started_at_s
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Flushing
+from trio_sentinel.model.values import Address
 
 
 def is_on(observed: ServerObservation) -> bool:
     """Whether a server flushed when its title was last read."""
-    note = Title.of(observed.durability.settings).flushing
-    return note is not None and note.is_on and _is_own(observed, note)
+    note = observed.notes.flushing
+    return note is not None and note.is_on
 
 
 def is_in_use(s: Situation, master: Master) -> bool:
@@ -30,13 +28,7 @@ def is_in_use(s: Situation, master: Master) -> bool:
 def has_flushed_file(observed: ServerObservation) -> bool:
     """Whether the file that a server started from had all that it ever acknowledged, once its marker is read."""
     note = observed.durability.marker.flushing
-    return note is not None and note.is_file_complete and _is_own(observed, note)
-
-
-def _is_own(observed: ServerObservation, note: Flushing) -> bool:
-    """CONFIG REWRITE saves the note, so a later start without ``serve`` has it too."""
-    at_s = started_at_s(observed.info_text)
-    return at_s is None or abs(at_s - note.started_at_s) <= LAUNCH_S
+    return note is not None and note.is_file_complete
 
 
 def may_lack_file(observed: ServerObservation) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import enum
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.title import Title
 
 
 class NotRestored(enum.Enum):
@@ -28,5 +27,5 @@ class NotRestored(enum.Enum):
 
 def skipped(observed: ServerObservation) -> NotRestored | None:
     """What the server's title said when it was last read."""
-    why = Title.of(observed.durability.settings).unrestored
+    why = observed.notes.unrestored
     return None if why is None else NotRestored.__members__.get(why.upper())

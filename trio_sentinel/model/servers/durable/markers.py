@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, NOTHING
-from trio_sentinel.model.servers.data.file_starts import have_replicated_bytes, is_of_this_start
+from trio_sentinel.model.servers.data.file_starts import have_replicated_bytes
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -124,9 +124,9 @@ def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | N
         return _counted(key, end)
     if key is not None and key[:2] > end.marker[:2]:  # CONFIG REWRITE has saved the note of an earlier start
         return Marker(key)
-    if end.noted_at_s is not None and is_of_this_start(observed.file_start, end.noted_at_s):
+    if end.noted_at_s is not None:
         return _counted(end.marker, end)
-    return None  # a key that lags behind a note proves nothing
+    return None  # a note of 0.2.0 may be about another process
 
 
 def _counted(position: Position, end: FileEnd, carried_bytes: int = 0) -> Marker:
