@@ -338,7 +338,8 @@ class Node:
         is_in_file = self._first_rewrite is None and self._rewrite.data.markers < data.markers
         if data.marker is None or not (self.disk.mode is Persistence.AOF and is_in_file and self.stream.has_backlog):
             return None
-        return Applied(self.run_id, self.stream.offset, data.marker, (data.offset - data.marked_at) * WRITE_BYTES)
+        tail_bytes = (data.offset - data.marked_at) * WRITE_BYTES
+        return Applied(self.run_id, self.stream.offset, data.marker, tail_bytes, replicated_bytes=tail_bytes)
 
     def _advance(self, progress: Progress) -> None:
         idle = progress.data.offset == self.data.offset
