@@ -44,8 +44,9 @@ class Extent(NamedTuple):
     base: str = ""
     base_stamp: tuple[int, int] = (0, 0)
     """Its inode and mtime."""
-    base_ctime_ns: int | None = None
-    """Reveals a copy that has kept the stamp. None if a hard link or a change of owner may explain a new one."""
+    manifest_times: tuple[int, int] | None = None
+    """Its mtime and ctime, which reveal a copy that has kept the stamp of the base file. `serve` links that file, so
+    its own ctime proves nothing. None if a hard link or a change of owner may explain a new ctime here too."""
     dump_stamp: tuple[int, int] | None = None
     """The inode and mtime of the dump. In a record: of the last one that was known to have no more than the files."""
 
@@ -117,7 +118,7 @@ class Exit(NamedTuple):
 
 
 def inspected(control: Control, files: Files) -> Control:
-    """The records before `starting`, and before `serve` itself links or cuts any file. ``flushed`` is void unless these
+    """The records before `starting`, and before `serve` itself cuts any file. ``flushed`` is void unless these
     are the files that the last process has left."""
     if control.flushed is None or files.extent is None:
         return _unflushed(control)
@@ -125,8 +126,8 @@ def inspected(control: Control, files: Files) -> Control:
     is_unchanged = not control.saw_exit or control.sizes_at_exit in (None, files.sizes)
     if not (is_unchanged and _has_grown_from(extent, files)) or _may_lack_snapshot(control, extent, files):
         return _unflushed(control)
-    # A salvage may link the base file.
-    return control._replace(extent=extent._replace(base_ctime_ns=None, dump_stamp=files.extent.dump_stamp))
+    found = files.extent
+    return control._replace(extent=extent._replace(manifest_times=found.manifest_times, dump_stamp=found.dump_stamp))
 
 
 def _may_lack_snapshot(control: Control, old: Extent, files: Files) -> bool:
@@ -141,8 +142,9 @@ def _has_grown_from(old: Extent, files: Files) -> bool:
     """Whether a server can have made `files` out of `old`. The record may lag by any number of writes and rewrites."""
     new = files.extent
     assert new is not None
-    is_touched = None not in (old.base_ctime_ns, new.base_ctime_ns) and old.base_ctime_ns != new.base_ctime_ns
-    if old.base == new.base and (old.base_stamp != new.base_stamp or is_touched):
+    was, now = old.manifest_times, new.manifest_times
+    is_touched = was is not None and now is not None and was[0] == now[0] and was != now
+    if is_touched or (old.base == new.base and old.base_stamp != new.base_stamp):
         return False
     if old.sequence == new.sequence:
         return old.inode == new.inode and old.size <= new.size

@@ -49,7 +49,8 @@ def look(conf: ServerConf) -> Files:
     with suppress(OSError):
         listed = data_files.listed_files(conf)
         unlisted = {path.name for path in data_files.aof_files(conf)} - {one.path.name for one in listed}
-        files = files._replace(sizes=data_files.aof_sizes(conf), extent=_extent(listed), unlisted=frozenset(unlisted))
+        extent = _extent(conf, listed)
+        files = files._replace(sizes=data_files.aof_sizes(conf), extent=extent, unlisted=frozenset(unlisted))
         if files.extent is not None:
             dump, written_ns = Path(conf.dump).stat(), max(_written_ns(one.path) for one in listed)
             extent = files.extent._replace(dump_stamp=(dump.st_ino, dump.st_mtime_ns))
@@ -149,21 +150,21 @@ def _read_extent(conf: ServerConf) -> Extent | None:
     with suppress(OSError, ValueError, msgspec.DecodeError):
         extent, about = msgspec.json.decode(record.read_bytes(), type=Extent), record.stat()
         # A recursive chown, or new SELinux labels, change the ctime of the record too.
-        return extent if about.st_ctime_ns == about.st_mtime_ns else extent._replace(base_ctime_ns=None)
+        return extent if about.st_ctime_ns == about.st_mtime_ns else extent._replace(manifest_times=None)
     return None
 
 
-def _extent(listed: list[data_files.Listed]) -> Extent | None:
+def _extent(conf: ServerConf, listed: list[data_files.Listed]) -> Extent | None:
     newest = {one.kind: one for one in listed}
     if (last := newest.get(b"i")) is None:
         return None
-    about = last.path.stat()
-    extent = Extent(last.sequence, last.path.name, about.st_ino, about.st_size)
+    about, manifest = last.path.stat(), data_files.manifest_file(conf).stat()
+    times = (manifest.st_mtime_ns, manifest.st_ctime_ns) if manifest.st_nlink == 1 else None
+    extent = Extent(last.sequence, last.path.name, about.st_ino, about.st_size, manifest_times=times)
     if (base := newest.get(b"b")) is None or not base.path.exists():
         return extent
     about = base.path.stat()
-    ctime_ns = about.st_ctime_ns if about.st_nlink == 1 else None
-    return extent._replace(base=base.path.name, base_stamp=(about.st_ino, about.st_mtime_ns), base_ctime_ns=ctime_ns)
+    return extent._replace(base=base.path.name, base_stamp=(about.st_ino, about.st_mtime_ns))
 
 
 def _withdraw(record: Path) -> None:

@@ -75,7 +75,7 @@ def listed_files(conf: ServerConf) -> list[Listed]:
     """The manifest that the server will load. Empty on any doubt. Raises OSError."""
     if not conf.appendonly or Path(conf.aof_file).exists():
         return []
-    with _manifest(conf).open("rb") as file:
+    with manifest_file(conf).open("rb") as file:
         text = file.read(MAX_MANIFEST_BYTES)
     if not text.endswith(b"\n") or len(text) == MAX_MANIFEST_BYTES:
         return []
@@ -281,12 +281,13 @@ def aof_sizes(conf: ServerConf) -> str:
     return blake2b(repr(sizes).encode(), digest_size=8).hexdigest()
 
 
-def _manifest(conf: ServerConf) -> Path:
+def manifest_file(conf: ServerConf) -> Path:
+    """The list of the append-only files."""
     return Path(conf.aof_dir, f"{Path(conf.aof_file).name}.manifest")
 
 
 def _has_aof(conf: ServerConf) -> bool:
-    return any(map(os.path.exists, (str(_manifest(conf)), conf.aof_file)))
+    return any(map(os.path.exists, (str(manifest_file(conf)), conf.aof_file)))
 
 
 def _is_aof_outdated(conf: ServerConf) -> bool:
@@ -349,7 +350,7 @@ def move_aside(conf: ServerConf, paths: Sequence[Path], aside: Path) -> None:
     for record in (checkpoints_file(conf), flushed_file(conf), extent_file(conf), *carried_files(conf)):
         record.unlink(missing_ok=True)  # the next files get the same names
     # The manifest goes first. Otherwise a crash would leave it to name files that are gone.
-    for path in sorted(paths, key=lambda path: path != _manifest(conf)):
+    for path in sorted(paths, key=lambda path: path != manifest_file(conf)):
         target = aside / name_of(conf, path)
         target.parent.mkdir(parents=True, exist_ok=True)  # it may have been deleted after a crash
         path.rename(target)

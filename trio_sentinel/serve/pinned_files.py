@@ -15,7 +15,7 @@ import trio
 from trio_sentinel.files import sync
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
-from trio_sentinel.serve.data_files import aof_files, make_aside, name_of
+from trio_sentinel.serve.data_files import aof_files, make_aside, manifest_file, name_of
 from trio_sentinel.serve.server_conf import ServerConf
 
 
@@ -59,7 +59,10 @@ class Pins:
         for path in aof_files(self._conf):
             link = self._folder / name_of(self._conf, path)
             link.parent.mkdir(parents=True, exist_ok=True)
-            link.hardlink_to(path)
+            if path == manifest_file(self._conf):  # a link would change its ctime, which ``control.py`` compares
+                sync(shutil.copyfile(path, link))
+            else:
+                link.hardlink_to(path)
 
     def _has_other_files(self) -> bool:
         present = {path.stat().st_ino for path in aof_files(self._conf)}

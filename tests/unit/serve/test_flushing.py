@@ -20,6 +20,7 @@ from trio_sentinel.serve import control_files
 from trio_sentinel.serve.data_files import extent_file, flushed_file, incremental_paths, resync_file, stop_file
 from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing
 from trio_sentinel.serve.own_server import OwnServer
+from trio_sentinel.serve.pinned_files import Pins
 from trio_sentinel.serve.server_conf import FLUSHING
 from trio_sentinel.wire import resp
 
@@ -319,18 +320,22 @@ async def test_a_torn_end_can_be_cut_off(server, autojump_clock, saw_exit):
     assert server.restarts_complete()
 
 
-@pytest.mark.parametrize("change", ["chmod -R", "a new link", "a removed link"])
+@pytest.mark.parametrize("change", ["chmod -R", "a new link", "a removed link", "pinning"])
 async def test_files_stay_complete_after(server, autojump_clock, tmp_path, change):
-    link, base = tmp_path / "link", server.directory / "a.aof.1.base.rdb"
+    link, manifest = tmp_path / "link", server.directory / "a.aof.manifest"
     if change == "a removed link":
-        link.hardlink_to(base)
+        link.hardlink_to(manifest)
     await server.watch()
     wait_for_a_later_ctime(tmp_path)
     if change == "chmod -R":
         for path in tmp_path.rglob("*"):
             path.chmod(0o770)
+    elif change == "pinning":
+        pins = Pins(server.conf, print)
+        await pins.pin()
+        await pins.release()
     else:
-        link.unlink() if link.exists() else link.hardlink_to(base)
+        link.unlink() if link.exists() else link.hardlink_to(manifest)
     assert server.restarts_complete()
 
 
