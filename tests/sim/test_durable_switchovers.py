@@ -7,8 +7,11 @@ import pytest
 from tests.sim.test_durable import assert_recovers, deployment, happened, master, servers, with_files
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
 from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.model.values import Origin, ServerLink
 from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast.crash_points import PlannedCrash
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.server import Delivery, FakeServer
 
@@ -83,4 +86,19 @@ def test_the_target_of_an_abandoned_switchover_is_attached_after_a_restart(repli
     (prepared,) = happened(made, e.CandidatePrepared)
     made.kill(prepared.address)
     made.restart(prepared.address)
+    assert_recovers(made)
+
+
+def test_a_late_fence_cannot_make_the_old_master_a_master_again() -> None:
+    """The leader dies just after it has ordered the handover, so it closes no connection afterwards."""
+    made = deployment()
+    old, leader, other = master(made), made._sentinel("s1"), made._sentinel("s2")
+    link = ServerLink(made.name, old.address)
+    made.cluster.network.late[fx.SetFence] = 1000
+    other._send(fx.SetFence(link, (), saves=False, restarts_from=detach_address.mark(0)))
+    leader.planned_crash = PlannedCrash("after HandOver", 1)
+    leader.ask(lambda n: i.SwitchoverAsked(n, made.name, None, 10_000, Origin()))
+    made.advance_until(lambda: old.master is not None, 1)
+    made.advance(1.5)
+    assert old.master is not None
     assert_recovers(made)

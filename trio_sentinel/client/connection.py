@@ -8,7 +8,7 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeVar
 
 import trio
@@ -35,6 +35,8 @@ FOUND_SERVER: Final = 1024 * 1024
 """The longest reply of a process that only others named, or that only claims to be one: an attacker may run many."""
 PATIENCE: Final = 10
 """A batch of questions may take this many times as long as one answer."""
+LEAST_DELIVERY_S: Final = 5.0
+"""A command is retransmitted for this long, or for the timeout if that is longer."""
 
 
 class NoAnswer(SentinelError):
@@ -184,6 +186,7 @@ async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> tri
             stream = await trio.open_unix_socket(where)
         else:
             stream = await trio.open_tcp_stream(where.host, where.port)
+            _limit_delivery(stream, access.timeout_s)
         if access.tls is not None and isinstance(where, Address):
             scope.deadline += 3 * (trio.current_time() - began)  # that was a round trip, and TLS needs up to two more
             stream = trio.SSLStream(stream, access.tls, server_hostname=where.host, https_compatible=True)
@@ -191,6 +194,13 @@ async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> tri
     except (OSError, trio.BrokenResourceError, RuntimeError, ValueError) as error:
         raise NoAnswer(where, reason_of(error)) from None
     return stream
+
+
+def _limit_delivery(stream: trio.SocketStream, timeout_s: float) -> None:
+    """Otherwise the kernel retransmits a command for minutes after this program has given up, or has been killed. Only
+    Linux has the option."""
+    with suppress(OSError, AttributeError, OverflowError, TypeError):  # also a timeout too large for the option
+        stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(1000 * max(LEAST_DELIVERY_S, timeout_s)))
 
 
 async def _log_in(connection: Connection, access: Access, resp3: bool) -> None:

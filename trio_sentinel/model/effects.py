@@ -326,6 +326,9 @@ class HandOver(Struct, frozen=True):
     port: int
     timeout_ms: Millis
     at_once: bool
+    closes_sentinels: bool = False
+    """Durable mode: first close the connections of other sentinels, as every other change of role does. A command that
+    is still in flight on one of them could make the old master a master again."""
 
 
 class KillClients(Struct, frozen=True):

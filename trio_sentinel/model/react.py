@@ -65,7 +65,15 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
             yield from _marker(s, master, event.address, master.failover.epoch)
     else:
         host = s.state.announced_host(event.address.host)
-        yield HandOver(master.link(), host, event.address.port, event.handover_ms, at_once=event.caught_up)
+        is_durable = s.confirmations(master) > 0
+        yield HandOver(
+            master.link(),
+            host,
+            event.address.port,
+            event.handover_ms,
+            at_once=event.caught_up,
+            closes_sentinels=is_durable,
+        )
 
 
 def _candidate_prepared(s: Situation, event: e.CandidatePrepared) -> Iterator[Effect]:

@@ -25,7 +25,8 @@ REWRITTEN: Final = "rewritten"
 
 # A script that has written once may go on at `maxmemory`, and DEL is always allowed. An idle master gets no marker,
 # or it would save its data forever, unless ARGV[2] gives a reason. A promotion raises the epoch even above that of a
-# restored backup.
+# restored backup. If this process has already written one of that epoch, the command is late, and the next epoch may be
+# another master's.
 WRITE: Final = f"""\
 redis.pcall('SELECT', {DATABASE})
 local function info(section, name) return string.match(redis.call('INFO', section), name .. ':(%d+)') end
@@ -36,7 +37,7 @@ local last = redis.call('GET', KEYS[1]) or ''
 local epoch = string.match(last, '^(%d+) %d+ ')
 local since, stamp = string.match(last, ' (%d+)/' .. process .. '/(.*)$')
 if not epoch or tonumber(epoch) < tonumber(ARGV[1]) then epoch = ARGV[1]
-elseif ARGV[2] == '{PROMOTED}' then epoch = string.format('%d', epoch + 1)
+elseif ARGV[2] == '{PROMOTED}' and not (since and epoch == ARGV[1]) then epoch = string.format('%d', epoch + 1)
 elseif since and not ARGV[2] and (changes() == 0 or stamp == saved .. ':' .. changes()) then return 0 end
 local before = string.match(last, '^' .. epoch .. ' %d+ (%d+)/') or 0
 since = since or string.format('%d', math.max(saved, before + 1))

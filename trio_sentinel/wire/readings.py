@@ -514,6 +514,16 @@ _BLOCKING_CLIENT: Final = re.compile(
 )
 
 
+_OTHER_SENTINEL: Final = re.compile(
+    rb"^id=(\d{1,19}) .* name=sentinel-\S{1,8}-cmd .* cmd=(?!client(?:\|list)? )", re.MULTILINE
+)
+
+
+def other_sentinels(reply: Reply) -> tuple[int, ...]:
+    """From CLIENT LIST, the IDs of the sentinels' command connections, except the one that has asked."""
+    return tuple(map(int, _OTHER_SENTINEL.findall(reply))) if isinstance(reply, bytes) else ()
+
+
 def blocking_clients(reply: Reply) -> tuple[int, ...]:
     """From CLIENT LIST, the IDs of the clients whose last command can wait for data. One that is not waiting now may
     be by the time of the handover. Empty if the command was denied."""

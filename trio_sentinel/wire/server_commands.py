@@ -322,20 +322,20 @@ def handover_limit_ms(effect: HandOver) -> int:
     return min(effect.timeout_ms, LONGEST_PAUSE_MS) if effect.at_once else effect.timeout_ms
 
 
-def hand_over(effect: HandOver, renamed: Renamed | None, blocking: Sequence[int] = ()) -> Order:
+def hand_over(effect: HandOver, renamed: Renamed | None, closing: Sequence[int] = ()) -> Order:
     """Make a master pause its writers and hand over to one of its replicas by itself (protocol/failover.md 5.3).
 
     Never add FORCE: this command can arrive after the pause has ended, so the master itself must check that the replica
     has everything.
 
-    The clients with the IDs in `blocking` are disconnected first, or they would get ``UNBLOCKED``, which libraries do
-    not retry. The others stay, because a confirmed write needs its reply. An ACL that denies this does not stop the
-    transaction.
+    The clients with the IDs in `closing` are disconnected first. Blocked ones would get ``UNBLOCKED``, which libraries
+    do not retry. The other applications stay, because a confirmed write needs its reply. An ACL that denies this does
+    not stop the transaction.
     """
     timeout = str(handover_limit_ms(effect))
     failover = ("FAILOVER", "TO", effect.host, str(effect.port), "TIMEOUT", timeout)
     lines = (("MULTI",), ("CLIENT", "PAUSE", timeout, "WRITE"), failover, ("EXEC",))
-    kills = [("CLIENT", "KILL", "ID", str(client)) for client in blocking]
+    kills = [("CLIENT", "KILL", "ID", str(client)) for client in closing]
     return Order(commands(renamed, *kills, *lines), (Awaited.UNUSED,) * len(kills) + _NOTHING * len(lines))
 
 
@@ -368,6 +368,11 @@ def kill_script(renamed: Renamed | None) -> Order:
     """SCRIPT KILL."""
     return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
 
+
+CHANGES: Final = frozenset({Promote, Repoint, PauseWriters, UnpauseWriters, HandOver, KillClients, SetFence})
+"""The effects that change a role, a pause or the fence."""
+LEAST_DELIVERY_MS: Final = 5000
+"""The kernel stops retransmitting such a command after this time, or after the timeout that the operator has set."""
 
 ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     SendPing: lambda effect, local_host, renamed: ping(renamed),

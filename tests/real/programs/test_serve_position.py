@@ -174,6 +174,17 @@ def test_an_idle_master_writes_a_marker_into_its_rewritten_file(lab: Lab, flavou
     assert read_position(server.client).epoch == 7
 
 
+def test_the_late_marker_of_a_promotion_does_not_claim_the_next_epoch(lab: Lab, flavour: Flavour) -> None:
+    (server,) = served_servers(lab, count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs")
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7")  # from a sentinel that has heard of the promotion
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7", marker.PROMOTED)
+    assert read_position(server.client).epoch == 7
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "3", marker.PROMOTED)  # as after a restore
+    assert read_position(server.client).epoch == 8
+
+
 def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab, flavour: Flavour) -> None:
     user = permissions.user_line("sentinel", ["secret"], permissions.ON_SERVERS[permissions.SENTINEL])
     (server,) = served_servers(lab, user, count=1, flavour=flavour)

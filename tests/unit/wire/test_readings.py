@@ -398,3 +398,14 @@ def test_the_command_statistics_show_whether_clients_send_wait() -> None:
     statistics = b"# Commandstats\r\ncmdstat_set:calls=1\r\n"
     assert not readings.has_waits(statistics)
     assert readings.has_waits(statistics + b"cmdstat_wait:calls=1\r\n")
+
+
+def test_the_command_connections_of_other_sentinels_are_found_in_a_client_list() -> None:
+    lines = [
+        b"id=3 addr=10.0.0.2:1 name=sentinel-0123abcd-cmd age=9 cmd=publish user=sentinel",
+        b"id=4 addr=10.0.0.2:2 name=sentinel-0123abcd-pubsub age=9 cmd=subscribe user=sentinel",
+        b"id=5 addr=10.0.0.3:1 name=sentinel-89abcdef-cmd age=9 cmd=client|list user=sentinel",
+        b"id=6 addr=10.0.0.3:2 name=sentinel-89abcdef-cmd age=9 cmd=client|kill user=sentinel",
+        b"id=7 addr=10.0.0.9:1 name= age=9 cmd=set user=app",
+    ]
+    assert readings.other_sentinels(b"\n".join(lines)) == (3, 6)

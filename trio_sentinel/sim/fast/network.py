@@ -140,6 +140,11 @@ class Network:
         """See `forget_connections`."""
         self.full: set[str] = set()
         """Hosts whose processes accept no new connections, because too many wait. New packets are dropped."""
+        self.late: dict[type, int] = {}
+        """The next command of each kind takes this many ms longer, as do those behind it. So it can arrive long after
+        its sender has given up. The real runtime limits that, but no guarantee may depend on it."""
+        self._orphans: list[Connection] = []
+        """Closed at their owner with commands in flight. The other end does not know that yet."""
         self.refusals: dict[tuple[str, Address], Refusals] = {}
         self._accepted_at_ms: dict[tuple[str, Address], int] = {}
         self.processes: dict[Address, Process] = {}
@@ -215,6 +220,7 @@ class Network:
     def heal(self) -> None:
         """Connect everything again at full speed. Packets in flight arrive now."""
         self.cut.clear()
+        self.late.clear()
         self.slow.clear()
         self.lossy.clear()
         self.hanging.clear()
@@ -321,10 +327,20 @@ class Network:
         if not connection.closed:
             connection.closed = True
             connection.orphan_until_ms = self.world.now_ms + ORPHAN_MS
+            if self._is_in_flight(connection):
+                self._orphans = [*filter(self._is_in_flight, self._orphans), connection]
         if with_host:
             connection.out.waiting.clear()
         if connection.far is not None:
             connection.far.connections.pop(connection.number, None)
+
+    def _is_in_flight(self, connection: Connection) -> bool:
+        return bool(connection.out.waiting) or connection.out.free_at_ms >= self.world.now_ms
+
+    def connections_to(self, process: Process) -> list[Connection]:
+        """All that a process takes for open."""
+        orphans = (one for one in self._orphans if one.far is process and one.far_life == process.life)
+        return list({one.number: one for one in (*process.connections.values(), *orphans)}.values())
 
     def die(self, process: Process, *, quietly: bool) -> None:
         """Reset all connections to a process that ended. `quietly`: its host has no power and sends no resets."""
@@ -365,6 +381,8 @@ class Network:
         """Send an item over a connection, from its owner or `back` to it."""
         line = connection.back if back else connection.out
         now_ms = self.world.now_ms
+        if self.late and (late_ms := self.late.pop(type(item), 0)):
+            line.packet, line.free_at_ms = None, max(line.free_at_ms, now_ms + late_ms)
         if line.packet is not None and line.sent_at_ms == now_ms:
             line.packet.append(item)
             return

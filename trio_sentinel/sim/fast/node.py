@@ -318,7 +318,8 @@ class Node:
         """The script in ``wire/marker.py``."""
         data, stream = self.data, self.stream
         last = -1 if data.marker is None else data.marker.epoch
-        epoch = max(epoch, last + is_promoted)
+        is_own = data.marker is not None and data.marker.rank[:2] == (epoch, self.started_at_ms // 1000)
+        epoch = max(epoch, last + (is_promoted and not is_own))
         marker = Position(epoch, stream.offset, self.started_at_ms // 1000)
         is_due = follows_rewrite or data.marked_at != data.offset
         if is_due or data.marker is None or data.marker.rank[:2] != marker.rank[:2]:

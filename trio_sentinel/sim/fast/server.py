@@ -311,6 +311,9 @@ class FakeServer(Node):
         """A transaction (protocol/failover.md 6). While a FAILOVER runs, SLAVEOF is refused unless it was aborted
         first."""
         if isinstance(item, fx.HandOver):
+            for other in self.network.connections_to(self) if item.closes_sentinels else ():
+                if other is not connection and other.channel is Channel.COMMAND:
+                    self.network.hang_up(other)
             if not self.old:
                 self.hand_over(Address(item.host, item.port), handover_limit_ms(item))
             return
@@ -397,7 +400,7 @@ class FakeServer(Node):
     def kill_clients(self, caller: Connection | None) -> None:
         """CLIENT KILL TYPE normal and pubsub: close all connections but that of the caller. After CONFIG REWRITE,
         this spares those that were opened during the wait: the server has not accepted them yet."""
-        for connection in list(self.connections.values()):
+        for connection in self.network.connections_to(self):
             if connection is not caller:
                 self.thread.finish(self.network.hang_up, connection)
         self.thread.finish(self.drop_applications)
@@ -472,6 +475,7 @@ class FakeServer(Node):
                 self.end_handover()
             else:
                 step_ms = HANDOVER_STEP_MS if self.world.now_ms < replica.acknowledges_until_ms else UNASKED_STEP_MS
+                step_ms = min(step_ms, self.handover_until_ms - self.world.now_ms)
                 self.world.after(step_ms, self._hand_over_step, replica, life, forced)
             return
         self.end_handover()

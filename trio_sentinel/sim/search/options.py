@@ -99,6 +99,7 @@ LATER_FAULTS = {
     "process crash": 0.0,
     "reboot": 0.0,
     "power failure": 0.0,
+    "late command": 0.0,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
@@ -168,6 +169,7 @@ RELAY_FAULTS = {
     **dict.fromkeys(("isolate host", "partition", "brief partition", "power off server"), 0.6),
     **dict.fromkeys(("lossy link", "full listen queue", "operator switchover", "operator failover"), 0.2),
     **dict.fromkeys(("master hidden from sentinels", "confirming replica away"), 0.1),
+    "late command": 0.2,
 }
 """How many runs of the profile "relay" have these faults, in addition to those of "init"."""
 

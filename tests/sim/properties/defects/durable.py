@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.sim.properties.defects.failovers import forced_handovers
 from tests.sim.properties.defects.planting import Defect, Patch
 from trio_sentinel.model.decide import admin_commands, durable, member_expiry
 from trio_sentinel.model.events import PositionsFrozen
@@ -108,6 +109,12 @@ DEFECTS: dict[str, Defect] = {
     "durable: priority comes first": Defect(_priority_first, ("46",), LAGS, DURABLE),
     "durable: a restarted server counts": Defect(_restarts_count, ("46",), (*LAGS, *RESTARTS), DURABLE),
     "durable: no wait for the fence": Defect(_no_wait, ("47",), PARTITIONS, DURABLE),
+    "durable: a late handover is forced": Defect(
+        forced_handovers,
+        ("38", "46"),
+        (("late command", 1),),
+        (*DURABLE, ("write_ms", 20), ("latency_ms", (20, 60)), ("pause_ms", 15_000), ("faults_ms", 40_000)),
+    ),
     "relay: no barrier": Defect(_no_barrier, ("46", "48"), PARTITIONS, RELAYED),
     "relay: one miss is enough": Defect(_one_miss, ("49",), PARTITIONS, RELAYED),
     "durable: no fence": Defect(_no_fence, ("47",), PARTITIONS, DURABLE),

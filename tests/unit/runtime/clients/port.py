@@ -60,6 +60,11 @@ class RecordingTransport:
     paused: bool = False
     closed: bool = False
     flushed: bool = False
+    delivery_ms: int = 0
+
+    def limit_delivery(self, limit_ms: int) -> None:
+        """Record."""
+        self.delivery_ms = limit_ms
 
     def send(self, data: bytes) -> None:
         """Record."""

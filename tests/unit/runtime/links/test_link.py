@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 
 import attrs
 import pytest
@@ -476,6 +477,25 @@ async def test_a_hello_is_sent_again_as_it_was_until_the_model_has_another_one()
             for hello in (old, old, new):
                 setup.model.do(hello)
                 assert await stream.receive_some(65536) == server_commands.say_hello(hello, "127.0.0.1").data
+
+    await with_links(test)
+
+
+async def test_a_change_of_role_is_not_retransmitted_for_long() -> None:
+    async def test(setup: LinkSetup) -> None:
+        setup.add_master(settings=MasterSettings(quorum=2, down_after_ms=1000))
+        with setup.links.lease_master("mymaster"):
+            setup.model.do(setup.open_link())
+            stream = await setup.server.accept()
+            await setup.wait_heard(1)
+            sock = setup.links._commands[setup.link()]._transport._sock
+            limit_ms = partial(sock.getsockopt, socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
+            assert limit_ms() == 0
+            setup.model.do(fx.UnpauseWriters(setup.link(), abort_handover=False), fx.SendPing(setup.link()))
+            assert limit_ms() == 5000
+            await stream.send_all(b"+OK\r\n+OK\r\n+PONG\r\n")
+            await setup.wait_heard(2)
+            assert limit_ms() == 0, "probes wait for as long as before"
 
     await with_links(test)
 

@@ -122,6 +122,7 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "old copy": servers.restore_old_copy,
     "older files": servers.copy_older_files,
     "operator switchover": switchovers.switchover,
+    "late command": switchovers.delay_command,
     "operator pause": orders.pause,
     "operator forget": orders.forget,
     "operator drain": orders.drain,

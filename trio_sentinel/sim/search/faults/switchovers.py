@@ -2,17 +2,32 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Origin
 from trio_sentinel.sim.fast.cluster import SimSentinel
-from trio_sentinel.sim.search.faults.context import Faults, when
+from trio_sentinel.sim.search.faults.context import Faults, NobodyUp, when
 from trio_sentinel.sim.search.faults.network import cut_pairs
 from trio_sentinel.sim.search.faults.servers import thaw
 
+LATE_COMMANDS = (
+    fx.HandOver,
+    fx.HandOver,
+    fx.Promote,
+    fx.Repoint,
+    fx.PauseWriters,
+    fx.UnpauseWriters,
+    fx.KillClients,
+    fx.SetFence,
+    fx.WriteMarker,
+)
+LATE_MS = (500, 20_000)
 
-def switchover(faults: Faults) -> str:
+
+def switchover(faults: Faults, worst: str | None = None) -> str:
     """SENTINEL SWITCHOVER to any server of the master, and often a disaster at the worst moment of it."""
     name = faults.master_name()
     sentinel = faults.one_of_ours()
@@ -21,7 +36,7 @@ def switchover(faults: Faults) -> str:
         return ""
     to = faults.rng.choice([None, master.address, *master.replicas, *master.replicas])
     timeout_ms = faults.rng.choice((2000, 5000, 10_000, 10_000))
-    worst = faults.rng.choice(("", "", "leader", "master", "replica", "cut", "freeze"))
+    worst = faults.rng.choice(("", "", "leader", "master", "replica", "cut", "freeze")) if worst is None else worst
 
     def tell(answer: fx.Answer | fx.AnswerOpinion) -> None:
         assert isinstance(answer, fx.Answer)
@@ -42,6 +57,28 @@ def switchover(faults: Faults) -> str:
 
         when(faults.cluster, paused, strike)
     return f"{name} to {to} at {sentinel.name}" + (f", then a fault during the write pause: {worst}" if worst else "")
+
+
+def delay_command(faults: Faults) -> str:
+    """Durable mode: one command is retransmitted for a long time, while the master changes once or twice."""
+    if not faults.options.durable:
+        return ""
+    kind, late_ms = faults.rng.choice(LATE_COMMANDS), faults.rng.randint(*LATE_MS)
+    faults.cluster.network.late[kind] = late_ms
+    for after_ms in (0, faults.rng.randint(0, late_ms))[: faults.rng.randint(1, 2)]:
+        faults.world.after(after_ms, _change_master, faults, kind is fx.Promote and not after_ms)
+    return f"the next {kind.__name__} takes {late_ms} ms"
+
+
+def _change_master(faults: Faults, by_election: bool) -> None:
+    if faults.cluster.is_repaired:
+        return
+    with suppress(NobodyUp):
+        if not by_election:
+            switchover(faults, worst="")
+        elif (master := faults.master()).up:
+            master.kill()
+            faults.restart_later(master, faults.length_ms())
 
 
 def _strike(faults: Faults, leader: SimSentinel, master: Master, worst: str) -> None:
