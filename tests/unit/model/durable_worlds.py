@@ -20,7 +20,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import choice, detach_address, holders
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Position, ServerLink
+from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Marker, Position, ServerLink
 from trio_sentinel.wire import marker
 
 WRITES, MARKED_AT, LAST_SECOND = 23, (0, 3, 10, 20), 2
@@ -133,6 +133,8 @@ def marker_reading(world: World, number: int):
     if world.is_served and one.fate is not Fate.RUNS:
         counted = (None, max(0, tail_bytes - WRITE_BYTES)) if one.is_rewritten else (position, tail_bytes)
         title += Title(position=FileEnd(*counted, is_whole=one.fate is not Fate.POWER, noted_at_s=5)).render()
+        if world.ends_with_flushall and one.is_rewritten:
+            title += Title(carried=Marker(position, WRITE_BYTES)).render()
     elif world.is_served and not one.is_rewritten:
         title += Title(applied=Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes)).render()
     title += Title(flushing=Flushing(5, True, not one.is_outdated)).render() * world.flushes

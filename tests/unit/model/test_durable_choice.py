@@ -10,6 +10,7 @@ from itertools import combinations_with_replacement, product
 import pytest
 from msgspec.structs import replace
 
+from tests.unit.model.durable_views import LATER, A, B, M, file, flushed, result
 from tests.unit.model.durable_worlds import (
     LAST_SECOND,
     REPLID,
@@ -256,11 +257,16 @@ def test_an_outdated_file_of_the_master_does_not_outrank_flushed_ones() -> None:
     assert outcome(World(1, True, (master, replica, replica), flushes=True)).chosen == replica
 
 
-@pytest.mark.xfail(reason="an empty file without a marker is taken for a new disk", raises=AssertionError)
 def test_flushall_survives_a_rewrite_before_the_next_marker() -> None:
     emptied = One(CRASH, is_rewritten=True)
     world = World(1, True, (emptied, emptied, One(CRASH, 15)), flushes=True, ends_with_flushall=True)
     assert outcome(world).chosen == emptied
+
+
+def test_a_count_that_has_outlasted_its_files_does_not_make_a_new_disk_a_copy() -> None:
+    fields = {"keys": 0, "key": None, "rewritten": True, "aof_base_bytes": 900, "carried": markers.Marker(LATER, 9)}
+    assert result(file(**fields), flushed(), flushed()) in (A, B)
+    assert result(flushed(**fields), flushed(), flushed()) == M
 
 
 def test_a_flushed_file_of_the_master_needs_no_marker() -> None:

@@ -487,7 +487,7 @@ class Code(enum.Enum):
     HOLDERS_AWAY = ("missing-replica/outage",
         "A failover could lose confirmed writes, which may be only on servers that are unavailable: {servers}")
     UNCOMPARED_FILES = ("missing-replica/files",
-        "A rewrite hides which append-only file has the last confirmed writes, so {servers} must answer too",
+        "A rewrite on {rewritten} hides which file has the last confirmed writes, so {servers} must answer too",
         "Bring the missing servers back. To risk the last 2 s of writes instead: trio-sentinel rescue {master}")
     UNFENCED_REPLICA = ("missing-replica/fence",
         "An unreachable master could still confirm writes with {servers}, so only a crashed master can be replaced",

@@ -107,7 +107,10 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     missing = [one for one, its in known.items() if its is rule.Holder.MISSING]
     are_counted = all(detach_address.is_detached(s.server(master, one)) for one in detached)
     if rivals and missing and are_counted and flushing.is_in_use(s, master):
-        return Choice(None, because(Code.UNCOMPARED_FILES, servers=_listed(missing), master=master.name))
+        uncounted = [one.address for one in rivals if one.range is None or one.range.bytes != 0]
+        rewritten = _listed(uncounted or [one.address for one in rivals])
+        refusal = because(Code.UNCOMPARED_FILES, rewritten=rewritten, servers=_listed(missing), master=master.name)
+        return Choice(None, refusal)
 
     # 5. A short wait can save the last second: a missing holder may have it, or a server that is being measured.
     left_ms = holders.awaited_until_ms(s, master, known) - s.now_ms

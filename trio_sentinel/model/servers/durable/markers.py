@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, NOTHING
+from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.data.file_starts import have_replicated_bytes
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.situation import Situation
@@ -62,10 +63,17 @@ def is_from_file(master: Master, observed: ServerObservation) -> bool:
     data = observed.data
     if data is None or data.aof_bytes is None or observed.durability.intact:
         return False
-    may_be_marked = not is_read(observed) or _at_start(observed, observed.durability.marker) is not None
-    if data.empty and not (data.aof_bytes > data.aof_base_bytes and may_be_marked):  # FLUSHALL is a write too
+    if data.empty and not _may_be_emptied(observed, has_appended=data.aof_bytes > data.aof_base_bytes):
         return False
     return not has_replicated(observed) and {observed.replid, observed.replid2}.isdisjoint(master.ledger.replids)
+
+
+def _may_be_emptied(observed: ServerObservation, *, has_appended: bool) -> bool:
+    """Whether an empty file may end with a FLUSHALL, which is a write too. A new disk has never had a marker."""
+    if not is_read(observed):
+        return has_appended or (flushing.is_on(observed) and detach_address.is_detached(observed))
+    is_marked = _at_start(observed, observed.durability.marker) is not None
+    return is_marked and (has_appended or flushing.has_flushed_file(observed))
 
 
 def has_replicated(observed: ServerObservation) -> bool:
@@ -118,6 +126,9 @@ def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | N
     if end is None:
         return key and Marker(key)
     if end.marker is None:  # it is in the base file, so the key has it
+        # Unless that was deleted. The carried count would outlast a deleted directory, but the flushed record does not.
+        if key is None and reading.carried and flushing.has_flushed_file(observed):
+            key = reading.carried.position
         before = reading.carried.tail_bytes if reading.carried and reading.carried.position == key else None
         return key and _counted(key, end, before or 0)
     if key is not None and key[:2] == end.marker[:2]:
