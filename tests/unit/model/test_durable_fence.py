@@ -23,7 +23,7 @@ from tests.unit.model.durable_views import (
     silent,
     wiped,
 )
-from tests.unit.model.given import NAME, given, master_info, replica_info
+from tests.unit.model.given import NAME, P1, given, master_info, replica_info
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.observations import NEVER_MS, Contact, Restart
 from trio_sentinel.model.observe.history.durability import note_fence
@@ -116,6 +116,23 @@ def test_the_wait_is_skipped_only_for_a_master_that_is_known_to_have_stopped(
     view = View(master, silent(), running(contact=Contact(source, NOW, linked)), leading())
     assert view.ask(fence.have_masters_stopped, view.detached) is has_stopped
     assert view.ask(fence.closed_at_ms, view.detached) == (0 if has_stopped else NOW + 4000)
+
+
+@pytest.mark.parametrize(
+    ("report", "has_stopped"),
+    [
+        pytest.param({"answering": (A,)}, True, id="it has lost the server too"),
+        pytest.param({"answering": (M, A)}, False, id="it reaches the server"),
+        pytest.param({"is_down": True}, False, id="it is rejected too"),
+        pytest.param(None, False, id="it has reported nothing"),
+    ],
+)
+def test_a_refusal_replaces_the_fence_only_if_the_sentinel_on_that_host_agrees(report, has_stopped) -> None:
+    view = View(gone(), running(contact=Contact(M, NOW, linked=False)), silent())
+    view.master.peers[P1].address = M._replace(port=26379)
+    if report is not None:
+        view.with_report(M, A, **report)
+    assert view.ask(fence.have_masters_stopped, view.detached) is has_stopped
 
 
 # ---------------------------------------------------------------- the operator's own settings

@@ -76,16 +76,37 @@ def closed_at_ms(s: Situation, master: Master, detached: Collection[Address]) ->
 def have_masters_stopped(s: Situation, master: Master, detached: Collection[Address]) -> bool:
     """Whether the masters of these servers are known to accept no writes, however many replicas return to them."""
     contacts = (s.server(master, address).durability.contact for address in detached)
-    return all(one is None or _has_stopped(s, master, one, detached) for one in contacts)
+    known = [one for one in contacts if one is not None]
+    sources = (s.server(master, _source_of(s, master, one)) for one in known)
+    refusing = (one for one in sources if one.address not in detached and one.durability.refuses_connections)
+    have_stopped = all(_has_stopped(s, master, one, detached) for one in known)
+    return have_stopped and all(_is_gone_for_its_host(s, master, one) for one in refusing)
+
+
+def _is_gone_for_its_host(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """A firewall that rejects the other hosts looks like a dead process, except to a sentinel on the server's own host.
+    If there is none, the refusal is the only evidence."""
+    ip = s.state.ip(observed.address.host)
+    local = [peer for peer in master.peers.values() if s.state.ip(peer.address.host) == ip]
+    if not local or observed.local_host == ip:
+        return True
+    reports = (s.opinion(master, peer.run_id).members for peer in local if not peer.s_down)
+    return any(
+        told is not None and not any(s.state.same_address(one, observed.address) for one in told.answering)
+        for told in reports
+    )
+
+
+def _source_of(s: Situation, master: Master, contact: Contact) -> Address:
+    """That is the master if the replica was first seen when it was detached already."""
+    members = (master.address, *master.replicas)
+    return next((one for one in members if s.state.same_address(one, contact.source)), master.address)
 
 
 def _has_stopped(s: Situation, master: Master, contact: Contact, detached: Collection[Address]) -> bool:
     """Whether the master of a contact is known to accept no writes: it is detached itself, or its process is gone. A
     firewall refuses connections too, but leaves the replica's link open."""
-    members = (master.address, *master.replicas)
-    source = next((one for one in members if s.state.same_address(one, contact.source)), None)
-    if source is None:
-        source = master.address  # the replica was first seen when it was detached already
+    source = _source_of(s, master, contact)
     observed = s.server(master, source)
     gone = observed.durability.refuses_connections or (observed.loading and observed.durability.has_restarted)
     return source in detached or (gone and not contact.linked)
