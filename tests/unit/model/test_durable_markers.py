@@ -33,6 +33,9 @@ from tests.unit.model.durable_views import (
 )
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.records.ledger import NO_END, Entry, Fork, Point
+from trio_sentinel.model.records.loss import FileStart
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import (
     fence,
     markers,
@@ -172,6 +175,19 @@ def test_servers_are_placed_by_what_came_from_the_master_unless_one_reports_only
         assert range_of(server, file(30)) == range_of(server, running(tail=30)) == after(MARKER, 600, 600)
     rewritten = file(at_start=FileEnd(None, 600, replicated_bytes=20), carried=Marker(MARKER, 5))
     assert range_of(rewritten) == after(MARKER, 25, NO_END)
+
+
+def test_a_loss_report_compares_files_by_the_same_counts() -> None:
+    def start(tail_bytes, replicated_bytes=None):
+        notes = Title(position=FileEnd(MARKER, tail_bytes, replicated_bytes=replicated_bytes), clean_start_s=60)
+        return FileStart(seen_at_ms=NOW, entry=ENTRIES[-1], writer=M, has_only_file=True, notes=notes)
+
+    def is_same(at_master, promoted):
+        view = View(file(file_start=at_master), file(file_start=promoted))
+        return view.ask(file_starts.has_all_data, view[A], promoted)
+
+    assert is_same(start(30, 30), start(90, 30)) and not is_same(start(90, 90), start(90, 30))
+    assert is_same(start(90), start(90, 30)) and not is_same(start(30), start(90, 30))
 
 
 def test_the_size_of_a_range_is_known_only_within_one_marker() -> None:
