@@ -12,6 +12,7 @@ from tests.unit.model.durable_views import (
     MARKER,
     NEW,
     NEXT,
+    NOW,
     OLD,
     OLD_MARKER,
     OTHER,
