@@ -162,6 +162,7 @@ def test_older_copies_of_two_disks_do_not_overwrite_the_third(is_checked: bool, 
     site.boot(0)
     site.boot(1, wait_s=30)
     site.boot(2, wait_s=60)
+    switch_over(site, 1, 0, 1, 0)  # the older copies catch up with its epoch
     assert site.copies()[2] is is_checked
 
 
@@ -180,3 +181,21 @@ def test_a_rescue_overwrites_the_servers_that_it_has_passed_over(changed: int) -
     site.advance(30)
     assert [one.error for one in answers] == [None]
     assert any(one.accepts_writes for one in servers(site))
+
+
+def test_a_rescue_also_overwrites_the_servers_that_return_later() -> None:
+    site = Site(1)
+    site.kill(site.servers[2], power=True)
+    site.advance(15)
+    switch_over(site, 1)
+    for host in (0, 1):
+        site.kill(site.servers[host], power=True)
+    site.restart(site.servers[2])
+    site.advance(30)
+    site._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, site.name, None, 9000, Origin(), rescue=True))
+    site.advance(15)
+    assert site.master == site.servers[2]
+    site.power_off(0, 1, 2)  # so that no sentinel remembers the rescue
+    for host in (2, 0, 1):
+        site.boot(host, wait_s=20)
+    assert sum(one.link_up for one in servers(site)) == 2

@@ -21,7 +21,7 @@ from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation
 from trio_sentinel.model.observations import reported_lag_bytes as lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason
-from trio_sentinel.model.servers import relays
+from trio_sentinel.model.servers import overwrites, relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data.power_failures import is_wiped
@@ -166,6 +166,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """``host_after``, if this sentinel detects dead hosts."""
     relay: RelayReport | None = None
     """None without a relay, or without durable mode."""
+    rescued: str | None = None
+    """The present or coming master, if this sentinel has chosen it in a rescue."""
 
 
 def is_importing(master: MasterReport) -> bool:
@@ -319,6 +321,7 @@ def report_of_master(
         quorum=master.settings.quorum,
         config_epoch=master.config_epoch,
         leader_epoch=master.leader_epoch,
+        rescued=None if (rescued := overwrites.rescued(s, master)) is None else shown(state, rescued),
         host_after_ms=state.extras.detect.host_after_ms,
         durable=state.extras.confirmations(master.name),
         promise=outlook.promise,

@@ -10,6 +10,7 @@ has passed it, the files are therefore pinned (``pinned_files.py``).
 from __future__ import annotations
 
 import time
+from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple, NoReturn
 
 import trio
@@ -38,7 +39,7 @@ from trio_sentinel.wire.replies import ErrorText
 POLL_S: Final = 0.5
 """The interval between two looks at the own server. A master that has just started sends no snapshot for a second."""
 RACE_POLL_S: Final = 0.1
-"""The same while its master has not answered. Each look opens another connection, since TCP retries too slowly."""
+"""The same without a link. Until the master answers, each look opens a connection, since TCP retries too slowly."""
 RECHECK_S: Final = 1.0
 """A master that has answered is asked again after this time. That doubles up to `LONGEST_RECHECK_S` with a link."""
 LONGEST_RECHECK_S: Final = 60.0
@@ -95,6 +96,11 @@ class _Source:
         """Whether the server may connect at any moment to a process that has not been checked."""
         return not (self.is_flowing or self.has_answered)
 
+    @property
+    def is_changing(self) -> bool:
+        """Whether the server may get other data at any moment, or has only just got it."""
+        return not self.is_flowing or self.gap_s <= 2 * RECHECK_S
+
     def note_link(self, info: Fields) -> None:
         is_flowing = info.get("master_link_status") == "up" and number(info, "master_last_io_seconds_ago") < SILENT_S
         if is_flowing != self.is_flowing:
@@ -118,7 +124,9 @@ class _Source:
 class OverwriteGuard:
     """The provenance of one process of the server, and the checks of its masters."""
 
-    def __init__(self, conf: ServerConf, access: Access, log: Log) -> None:
+    def __init__(self, conf: ServerConf, access: Access, log: Log, is_rescued: Callable[[], Awaitable[bool]]) -> None:
+        """`is_rescued` asks the sentinels whether a rescue has made this server the master."""
+        self._is_rescued, self._was_rescued = is_rescued, False
         self._conf, self._access, self._log = conf, access, log
         self._claim = Claim(stored=None, reported=None)
         self._source: _Source | None = None
@@ -167,7 +175,7 @@ class OverwriteGuard:
             while True:
                 if (info := await session.info("replication")) is not None:
                     await self._publish(server, session, await self._look(session, info, probes))
-                await trio.sleep(RACE_POLL_S if self._source is not None and self._source.is_racing else POLL_S)
+                await trio.sleep(RACE_POLL_S if self._source is not None and self._source.is_changing else POLL_S)
 
         async with trio.open_nursery() as probes:
             await server.keep_connected(talk, pause_s=RACE_POLL_S, most_pause_s=POLL_S, problem=CANNOT_GUARD)
@@ -177,7 +185,12 @@ class OverwriteGuard:
         if (address if address.port else None) != (self._source and self._source.address):
             await self._pins.release()
             self._source = _Source(address, is_allowed=True) if address.port else None
+        was_rescued, self._was_rescued = self._was_rescued, False
         if info.get("role") == "master":
+            if not self._claim.is_master:
+                nursery.start_soon(self._ask_for_rescue)
+            elif was_rescued:
+                return provenance.rescued(self._claim, time.time_ns() // 1000)
             has_copied, now_us = number(info, "second_repl_offset") > 1, time.time_ns() // 1000
             return provenance.as_master(
                 self._claim, has_copied=has_copied, is_followed=_is_followed(info), now_us=now_us
@@ -194,6 +207,9 @@ class OverwriteGuard:
                 await self._pins.pin()
             nursery.start_soon(source.probe, self._access)
         return claim
+
+    async def _ask_for_rescue(self) -> None:
+        self._was_rescued = await self._is_rescued()
 
     async def _judge(self, session: Session, info: Fields, source: _Source, report: Report, claim: Claim) -> Claim:
         """Act on a master's answer."""
@@ -261,5 +277,6 @@ def _is_followed(info: Fields) -> bool:
 def _why_detached(master: Address, found: Conflict) -> str:
     return (
         f"The data of the master {master} {found.value}. This server stays detached and keeps its own. "
-        "'trio-sentinel status' shows how to keep either"
+        "To keep that, send it SAVE, and restore its dump.rdb on the master (docs/backup.md). To erase it, send it "
+        f"REPLICAOF {master.host} {master.port}"
     )

@@ -3,17 +3,24 @@
 | event | provenance |
 |---|---|
 | a start without data | a new deployment, unless the server copies a master before it becomes one |
-| a restore, or ``force-master.signal`` | a new deployment that replaces all earlier ones |
+| a restore, a rescue, or ``force-master.signal`` | a new deployment that replaces all earlier ones |
 | a replica has a link to its master | the master's |
 | a promotion | the next epoch. It is stored only once a replica follows, so failed promotions do not add up |
-| a promotion of data of unknown provenance | as for a restore |
+| a promotion of data from a master whose provenance was not read | as for a restore, or its replicas would refuse it |
 """
 
 from __future__ import annotations
 
-from attrs import evolve, frozen
+from typing import Final
 
-from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
+from attrs import frozen
+
+from trio_sentinel.model.records.provenance import ID_CHARS, KEPT_PROMOTIONS, UNRECORDED, Provenance
+
+SETTLED_US: Final = 5_000_000
+"""By then each replica that has followed a master has recorded its provenance."""
+_ID_MODULUS: Final = 65521
+"""The largest prime with `ID_CHARS` hex digits, so that a coarse clock gives different IDs too."""
 
 
 @frozen(kw_only=True)
@@ -25,6 +32,7 @@ class Claim:
     reported: Provenance | None
     """In the title."""
     is_master: bool = False
+    followed_since_us: int | None = None
 
 
 def starting(
@@ -43,23 +51,38 @@ def as_master(claim: Claim, *, has_copied: bool, is_followed: bool, now_us: int)
     stored, reported = claim.stored, claim.reported
     if stored is None and reported is not None and (claim.is_master or not has_copied):
         stored = reported
-    elif stored is None or stored == UNRECORDED:
+    elif stored is None or reported is None:
         stored = reported = _replacing(reported, now_us)
-    elif not claim.is_master:
-        reported = stored._replace(epoch=stored.epoch + 1)
-    return Claim(stored=reported if is_followed else stored, reported=reported, is_master=True)
+    elif not claim.is_master or reported == UNRECORDED:
+        reported = _promoted(stored, now_us)
+    if not is_followed:
+        return Claim(stored=stored, reported=reported, is_master=True)
+    since_us = claim.followed_since_us or now_us
+    reported = reported._replace(is_settled=reported.is_settled or now_us - since_us >= SETTLED_US)
+    return Claim(stored=reported, reported=reported, is_master=True, followed_since_us=since_us)
+
+
+def rescued(claim: Claim, now_us: int) -> Claim:
+    """The server has become the master by a rescue."""
+    chosen = _replacing(claim.reported, now_us)
+    return Claim(stored=chosen, reported=chosen, is_master=True)
 
 
 def as_replica(claim: Claim) -> Claim:
     """The server is a replica, or detached."""
-    return evolve(claim, reported=claim.stored or claim.reported, is_master=False)
+    return Claim(stored=claim.stored, reported=claim.stored or claim.reported)
 
 
 def linked(claim: Claim, master: Provenance | None) -> Claim:
     """The server has the stream of a master with this provenance. Under one that reports none, its own gets stale."""
-    if master in (None, UNRECORDED):
-        master = UNRECORDED if claim.stored == UNRECORDED else None
+    if master is None and claim.stored == UNRECORDED:
+        return claim
     return Claim(stored=master, reported=master)
+
+
+def _promoted(before: Provenance, now_us: int) -> Provenance:
+    promotions = f"{before.promotions}{now_us % _ID_MODULUS:0{ID_CHARS}x}"[-ID_CHARS * KEPT_PROMOTIONS :]
+    return before._replace(epoch=before.epoch + 1, promotions=promotions, is_settled=False)
 
 
 def _replacing(before: Provenance | None, now_us: int) -> Provenance:

@@ -178,11 +178,21 @@ class Sentinels:
                     nursery.start_soon(poll, peer)
 
         async with trio.open_nursery() as nursery:
-            for sentinel in tuple(asked) * (DRAWS * self._count if self._count > len(asked) else 1):
+            for sentinel in self._draws():
                 nursery.start_soon(poll, sentinel)
         if discovery_ports:
             raise StartupError(f"{discovery_ports[0]} is a discovery port. Give serve the sentinels' usual port")
         return counted()
+
+    async def rescued(self) -> set[Address]:
+        """The servers that a rescue has made the master. Only its leader reports that, so all sentinels are asked."""
+        answers = await at_once(lambda one: self._ask(one, ["SENTINEL", "EXPLAIN", self.name]), self._draws())
+        reports = (report for answer in answers if answer is not None for report in explained_masters(answer[0]))
+        return {*filter(None, (Address.read(one.rescued, 0) for one in reports if one.rescued))}
+
+    def _draws(self) -> list[Address]:
+        """The addresses to connect to, so that each sentinel is asked."""
+        return self._places * (DRAWS * self._count if self._count > len(self._places) else 1)
 
     async def _replicas_known_to_others(self, sentinel: Address) -> dict[Address, Fields]:
         (peers,) = await self._ask(sentinel, ["SENTINEL", "SENTINELS", self.name]) or [None]

@@ -105,7 +105,7 @@ class Supervisor:
         self._stop_signal = signal.SIGTERM
         self._preparing = trio.CancelScope()
         self._not_restored: NotRestored | None = None
-        self._guard = OverwriteGuard(plan.conf, plan.servers, log)
+        self._guard = OverwriteGuard(plan.conf, plan.servers, log, self._is_rescued)
         self._stdin: bytes | None = None
         """The server's configuration from standard input, if a trial load has consumed that."""
 
@@ -247,6 +247,11 @@ class Supervisor:
             relay_port=self._plan.relay_port or None,
             provenance=self._guard.note(int(time.time())),
         )
+
+    async def _is_rescued(self) -> bool:
+        plan = self._plan
+        async with open_sentinels(plan.settings, plan.sentinels, plan.servers, count=plan.sentinel_count) as sentinels:
+            return any([await is_here(one, plan.conf) for one in await sentinels.rescued()])
 
     async def _disable_aof(self, sentinels: Sentinels, configured: Plan) -> None:
         """`sentinels` may be closed by now, which does not affect commands to servers."""

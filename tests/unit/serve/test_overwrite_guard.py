@@ -36,7 +36,11 @@ class Site:
         self.replica.info |= {"role": "slave", "master_host": OTHER.host, "master_port": str(OTHER.port)}
         self.replica.info |= {"db0": "keys=1,expires=0", **LINKED}
         self.new_master(OURS, "ours")
-        self.guard = OverwriteGuard(self.conf, ACCESS, deployment.write)
+        self.guard = OverwriteGuard(self.conf, ACCESS, deployment.write, self.ask_for_rescue)
+        self.is_rescued = False
+
+    async def ask_for_rescue(self) -> bool:
+        return self.is_rescued
 
     def new_master(self, provenance: Provenance, replid: str, *, noted_at_s: int = 1000) -> None:
         self.master.is_up = True
@@ -133,7 +137,9 @@ async def test_a_replica_that_wins_the_race_leaves_its_files(site: Site, has_cra
         site.new_master(REBUILT, "other")
         await trio.sleep(0 if has_crashed else 5)
         nursery.cancel_scope.cancel()
-    await OverwriteGuard(site.conf, ACCESS, site.deployment.write).before_start(detach_address.UNASSIGNED)
+    await OverwriteGuard(site.conf, ACCESS, site.deployment.write, site.ask_for_rescue).before_start(
+        detach_address.UNASSIGNED
+    )
     assert site.kept == [WRITE] and "Its previous files are in" in site.deployment.log[0]
 
 
@@ -163,3 +169,12 @@ async def test_a_master_that_cannot_report_its_provenance_records_none(site: Sit
     nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
     await trio.sleep(30)
     assert site.stored is None and len(site.deployment.log) == 1
+
+
+@pytest.mark.parametrize("is_rescued", [False, True])
+async def test_only_a_rescue_lets_a_promoted_server_replace_all_data(site: Site, nursery, is_rescued, autojump_clock):
+    await site.run(nursery)
+    site.is_rescued = is_rescued
+    site.replica.info |= {"role": "master", "master_port": "0"}
+    await trio.sleep(2)
+    assert site.replica.title.provenance.value.replaces is is_rescued

@@ -4,11 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from trio_sentinel.model.records.provenance import UNRECORDED, Conflict, Provenance, ProvenanceNote, conflict
+from trio_sentinel.model.records.provenance import (
+    KEPT_PROMOTIONS,
+    UNRECORDED,
+    Conflict,
+    Provenance,
+    ProvenanceNote,
+    conflict,
+)
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.serve.provenance import Claim, as_master, as_replica, linked, starting
+from trio_sentinel.serve.provenance import SETTLED_US, Claim, as_master, as_replica, linked, rescued, starting
 
-OURS, NOW = Provenance(100, 5), 200
+OURS, NOW = Provenance(100, 5, "bbbbcccc", is_settled=True), 200
+UNSETTLED = OURS._replace(is_settled=False)
 NEW, REPLACING = Provenance(NOW), Provenance(NOW, replaces=True)
 
 
@@ -16,15 +24,21 @@ NEW, REPLACING = Provenance(NOW), Provenance(NOW, replaces=True)
     ("own", "master", "expected"),
     [
         pytest.param(OURS, OURS, None, id="the same"),
-        pytest.param(OURS, Provenance(100, 6), None, id="promoted since"),
+        pytest.param(OURS, Provenance(100, 6, "ccccdddd"), None, id="promoted since"),
+        pytest.param(OURS, Provenance(100, 5, "bbbbeeee"), Conflict.DIVERGED, id="promoted instead"),
+        pytest.param(OURS, Provenance(100, 7, "eeeeffff0000"), Conflict.DIVERGED, id="an older copy has caught up"),
+        pytest.param(OURS, Provenance(100, 99, "eeee"), Conflict.TOO_FAR_AHEAD, id="it has gone on for long"),
+        pytest.param(UNSETTLED, Provenance(100, 5, "bbbbeeee"), None, id="it may have missed only the record"),
+        pytest.param(UNSETTLED, Provenance(100, 5, "ddddeeee"), Conflict.DIVERGED, id="but not two of them"),
+        pytest.param(UNRECORDED, Provenance(0, 99, "eeee"), None, id="upgraded later than the master"),
         pytest.param(OURS, Provenance(100, 4), Conflict.OLDER_EPOCH, id="older"),
         pytest.param(OURS, Provenance(NOW, 9), Conflict.OTHER_DEPLOYMENT, id="rebuilt"),
         pytest.param(NEW, OURS, Conflict.OTHER_DEPLOYMENT, id="the rebuilt one has data too"),
         pytest.param(OURS, REPLACING, None, id="restored"),
         pytest.param(Provenance(300), REPLACING, Conflict.OTHER_DEPLOYMENT, id="begun after the restore"),
-        pytest.param(UNRECORDED, REPLACING, None, id="upgraded later than the master"),
+        pytest.param(UNRECORDED, REPLACING, None, id="restored before its upgrade"),
         pytest.param(UNRECORDED, NEW, Conflict.OTHER_DEPLOYMENT, id="just upgraded, and the master is rebuilt"),
-        pytest.param(OURS, UNRECORDED, None, id="the master is just upgraded"),
+        pytest.param(Provenance(0, 1, "aaaa"), UNRECORDED, Conflict.OLDER_EPOCH, id="a disk from before the upgrade"),
         pytest.param(OURS, None, None, id="the master is rolled back"),
         pytest.param(None, NEW, None, id="its first copy is a moment old"),
     ],
@@ -57,7 +71,7 @@ def test_an_empty_server_that_is_elected_begins_another_deployment() -> None:
     assert promoted(started(OURS, files=False, keys=False), has_copied=False).stored == NEW
 
 
-@pytest.mark.parametrize("claim", [started(UNRECORDED), started(None), started(None, keys=False)])
+@pytest.mark.parametrize("claim", [started(None), started(None, keys=False)])
 def test_data_of_unknown_provenance_gets_one_that_its_replicas_accept(claim: Claim) -> None:
     assert conflict(OURS, promoted(claim).reported) is None
     assert conflict(promoted(claim).stored, Provenance(NOW + 2)) is Conflict.OTHER_DEPLOYMENT
@@ -81,3 +95,27 @@ def test_a_replica_takes_the_provenance_of_its_master() -> None:
     assert linked(started(OURS), REPLACING).stored == REPLACING
     assert linked(started(OURS), None).stored is None
     assert linked(started(UNRECORDED), None).stored == UNRECORDED
+
+
+def test_data_from_before_the_upgrade_gets_a_promotion_that_replaces_nothing() -> None:
+    upgraded = promoted(started(UNRECORDED, is_master=True), is_followed=True).stored
+    assert conflict(UNRECORDED, upgraded) is None and conflict(upgraded, UNRECORDED) and conflict(OURS, upgraded)
+
+
+def test_a_promotion_is_settled_once_it_has_been_followed_for_a_while() -> None:
+    claim = promoted(started(OURS), is_followed=True)
+    for after_us, expected in ((SETTLED_US - 1, False), (SETTLED_US, True)):
+        later = as_master(claim, has_copied=True, is_followed=True, now_us=NOW + 1 + after_us)
+        assert later.stored.is_settled is expected
+
+
+def test_a_replica_can_miss_all_the_promotions_that_are_kept() -> None:
+    claim = started(OURS)
+    for _ in range(KEPT_PROMOTIONS):
+        assert conflict(OURS, claim.reported) is None
+        claim = as_replica(promoted(claim, is_followed=True))
+    assert conflict(OURS, claim.reported) is Conflict.TOO_FAR_AHEAD
+
+
+def test_a_rescue_replaces_newer_data() -> None:
+    assert conflict(OURS, rescued(started(Provenance(100, 1, "aaaa")), NOW).stored) is None

@@ -352,7 +352,14 @@ def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect
     return iter(())
 
 
+def _note_rescue(s: Situation, master: Master) -> None:
+    running = master.failover
+    if running is not None and running.order is not None and running.order.rescue:
+        s.lineage(master).rescued_in, s.lineage(master).rescued_at_ms = running.epoch, s.now_ms
+
+
 def _replica_selected(s: Situation, event: e.ReplicaSelected) -> Iterator[Effect]:
+    _note_rescue(s, s.state.masters[event.subject.master])
     if event.preferred is not None:
         s.observations.masters[event.subject.master].preferred = event.address, event.preferred
     return iter(())
@@ -423,9 +430,9 @@ def _master_demoted(s: Situation, event: e.MasterDemoted) -> Iterator[Effect]:
 def _positions_frozen(s: Situation, event: e.PositionsFrozen) -> Iterator[Effect]:
     master = s.state.masters[event.subject.master]
     assert master.failover is not None
-    is_rescue = master.failover.order is not None and master.failover.order.rescue
-    for known in (s.server(master, address).durability for address in event.servers):
-        known.compared_in, known.passed_over_in = master.failover.epoch, master.failover.epoch if is_rescue else None
+    for address in event.servers:
+        s.server(master, address).durability.compared_in = master.failover.epoch
+    _note_rescue(s, master)
     return iter(())
 
 

@@ -307,7 +307,8 @@ class Code(enum.Enum):
 
     # ---- Whether a replica could be promoted
     NO_REPLICA = ("no-replica",
-        "No replica of the master is known", "Start a replica: REPLICAOF with the address of the master")
+        "No replica of the master is known",
+        "Start a replica: REPLICAOF with the address of the master, which erases the replica's own data")
     NO_GOOD_REPLICA = ("no-good-replica", "0 of {count} replicas could be promoted. {refused}", _REPAIR)
     NONE_TAKES_OVER = ("no-good-replica/switchover", "No replica could take over. {refused}", _REPAIR + _EXPLAIN)
     NONE_TO_TAKE_OVER = ("no-good-replica/none", "No replica of the master is known", _REPAIR + _EXPLAIN)

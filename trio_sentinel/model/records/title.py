@@ -177,7 +177,7 @@ it follows no count, because new notes are appended."""
 _POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?(?:{_REPLICATED})?"
 _APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}(?:{_REPLICATED})?"
 _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
-_PROVENANCE: Final = f"{_N}:{_N}(,replaces)?,started={_N}"
+_PROVENANCE: Final = f"{_N}:{_N}:([0-9a-f]{{0,256}})(,settled)?(,replaces)?,started={_N}"
 _MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
 _NOTED: Final = attrgetter("noted_at_s")
@@ -231,12 +231,17 @@ def _render_flushing(note: Flushing) -> str:
     return f"{note.is_on:d},complete={note.is_file_complete:d},started={note.started_at_s}"
 
 
-def _parse_provenance(deployment: str, epoch: str, replaces: str | None, started_at_s: str) -> ProvenanceNote:
-    return ProvenanceNote(int(started_at_s), Provenance(int(deployment), int(epoch), replaces is not None))
+def _parse_provenance(
+    deployment: str, epoch: str, promotions: str, settled: str | None, replaces: str | None, started_at_s: str
+) -> ProvenanceNote:
+    value = Provenance(int(deployment), int(epoch), promotions, settled is not None, replaces is not None)
+    return ProvenanceNote(int(started_at_s), value)
 
 
 def _render_provenance(note: ProvenanceNote) -> str:
-    return f"{note.value.deployment}:{note.value.epoch}{',replaces' * note.value.replaces},started={note.started_at_s}"
+    deployment, epoch, promotions, is_settled, replaces = note.value
+    flags = ",settled" * is_settled + ",replaces" * replaces
+    return f"{deployment}:{epoch}:{promotions}{flags},started={note.started_at_s}"
 
 
 def _parse_migration(serial: str, stage: str, source: str, replicas: str, fenced: str) -> Migration:

@@ -15,7 +15,7 @@ from trio_sentinel.model.values import Address, Role
 def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bool:
     """Whether `server` may lose its data to `to`. In durable mode, that waits until both have reported their notes."""
     observed, target = s.server(master, server), s.server(master, to)
-    if _has_nothing_to_lose(observed, target) or _is_passed_over(master, observed):
+    if _has_nothing_to_lose(observed, target) or rescued(s, master) == to:
         return True
     are_read = all(one.durability.settings_are_current or one.durability.settings_error for one in (observed, target))
     return (are_read or not s.confirmations(master)) and conflict(s, master, server, to) is None
@@ -24,7 +24,7 @@ def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bo
 def conflict(s: Situation, master: Master, server: Address, to: Address) -> Conflict | None:
     """Why `server` is kept from copying `to`."""
     observed, target = s.server(master, server), s.server(master, to)
-    if _has_nothing_to_lose(observed, target) or _is_passed_over(master, observed):
+    if _has_nothing_to_lose(observed, target) or rescued(s, master) == to:
         return None
     return provenance.conflict(_provenance_of(observed), _provenance_of(target))
 
@@ -43,18 +43,21 @@ def is_stray(s: Situation, master: Master, observed: ServerObservation) -> bool:
     return master.replicas[observed.address].role is Role.MASTER or positions.follows_another(s, master, observed)
 
 
+def rescued(s: Situation, master: Master) -> Address | None:
+    """The present or coming master, if this sentinel has chosen it in a rescue. The operator has then accepted that it
+    overwrites all others. ``serve`` asks for this, and records it in that server's provenance."""
+    running, lineage = master.failover, s.lineage(master)
+    chosen = master.address if master.config_epoch == lineage.rescued_in else None
+    if running is not None and running.epoch == lineage.rescued_in:
+        chosen = running.promoted
+    has_restarted = chosen is not None and (s.server(master, chosen).run_id_changed_at_ms or 0) > lineage.rescued_at_ms
+    return None if has_restarted else chosen
+
+
 def _has_nothing_to_lose(observed: ServerObservation, target: ServerObservation) -> bool:
     """Whether it has no key of an application, or the target continues its replication stream."""
     is_empty = observed.keys is not None and observed.keys <= (observed.durability.marker.key is not None)
     return is_empty or (observed.replid is not None and observed.replid in (target.replid, target.replid2))
-
-
-def _is_passed_over(master: Master, observed: ServerObservation) -> bool:
-    """Whether an operator's rescue, which this sentinel leads or has led, has preferred other data to this server's."""
-    running = master.failover
-    if running is not None:
-        return running.order is not None and running.order.rescue
-    return observed.durability.passed_over_in == master.config_epoch
 
 
 def _provenance_of(observed: ServerObservation) -> Provenance | None:

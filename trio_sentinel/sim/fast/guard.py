@@ -1,9 +1,12 @@
 """The overwrite guard of ``serve`` for a simulated server. The rules are those of ``serve/provenance.py``.
 
-It looks once a second, which is half as often as the real one, and always wins its race with a reconnecting replica.
+It looks once a second and soon after each new link, which is less often than the real one. It always wins its race
+with a reconnecting replica.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from attrs import Factory, define
 
@@ -48,9 +51,11 @@ class Guard:
             now_us=self._now_us,
         )
 
-    def look(self, master: Guard | None) -> None:
+    def look(self, master: Guard | None, is_rescued: Callable[[], bool]) -> None:
         """`master` is that of the server's master, if that answers and runs under ``serve``."""
         server = self.server
+        if server.master is None and not self.claim.is_master and is_rescued():
+            self.claim = provenance.rescued(self.claim, self._now_us)
         if server.master is None:
             has_copied = server.stream.former is not None and server.stream.former[1] > 1
             is_followed = any(feed.replica.link_up for feed in server.feeds.values())

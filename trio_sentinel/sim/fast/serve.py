@@ -16,6 +16,7 @@ from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.model.servers.overwrites import rescued
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import timing
@@ -45,6 +46,8 @@ REPLACED_MS, HANDOVER_MS = int(1000 * timing.REPLACED_S), int(1000 * timing.HAND
 SWITCH_MS, TOGETHER_MS = int(1000 * timing.SWITCH_S), int(1000 * timing.TOGETHER_S)
 CATCH_UP_MS: Final = 20
 """The time between the pause of a master's writes and its exit."""
+ADOPT_MS: Final = 300
+"""How long it needs to record the provenance of a new master."""
 DRAIN_MS: Final = 3_600_000
 
 
@@ -160,8 +163,20 @@ class ServedServer(FakeServer):
     def cron(self, life: int) -> None:
         """With a look of the guard."""
         super().cron(life)
+        self._look(life)
+
+    def _link_comes_up(self) -> None:
+        super()._link_comes_up()
+        self.world.after(ADOPT_MS, self._look, self.life)
+
+    def _look(self, life: int) -> None:
         if life == self.life and self.responds:
-            self.guard.look(self._guard_of_master())
+            self.guard.look(self._guard_of_master(), self._is_rescued)
+
+    def _is_rescued(self) -> bool:
+        views = ((one.engine, one.clock_ms(), master) for one, master in self._views())
+        found = (rescued(situation_at(its.state, its.observations, now_ms), master) for its, now_ms, master in views)
+        return self.address in found
 
     def _sync(self, wanted: Address, life: int) -> None:
         is_due = self.runs and not self.loading and (wanted, life) == (self.master, self.life)
