@@ -87,6 +87,7 @@ def test_a_file_is_complete_after_a_resynchronisation_only_if_it_has_the_new_dat
     lab.wait_until(lambda: server.info("replication")["master_link_status"] == "up", "it has resynchronised")
     is_stored = not server.info("persistence")["aof_rewrite_in_progress"]  # Valkey 9.1 may keep the snapshot
     if loses_power:  # before serve has looked again, and before the temporary file is on the disk
+        server.ask("CONFIG", "REWRITE")  # the source has overwritten that file
         server.kill()
         for path in (*directory.rglob("temp-*.incr"), *directory.glob("*.stopped")):
             path.unlink()
