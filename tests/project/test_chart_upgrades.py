@@ -154,6 +154,12 @@ def test_only_a_release_that_is_known_to_be_new_flushes_by_default(
     assert ("survive a power failure" in output) is flushes
 
 
+@pytest.mark.parametrize(("threads", "warns"), [(1, False), (4, True)])
+def test_io_threads_get_a_warning(threads: int, warns: bool, tmp_path: Path) -> None:
+    status, output = upgrade({}, f"{ALWAYS},configuration=io-threads {threads}", tmp_path, is_new=True)
+    assert status == 0 and ("With io-threads" in output) is warns
+
+
 def test_an_upgrade_keeps_the_generated_password(tmp_path: Path) -> None:
     objects = cluster("replicas=3")
     status, output = upgrade(objects, "replicas=3", tmp_path)

@@ -35,6 +35,11 @@ def flushes(master: Master) -> bool:
     return directives_in([*PRESUMED, *ALWAYS]).items() <= given.items()
 
 
+def has_io_threads(master: Master) -> bool:
+    """Whether its `server_config` asks for more than one. Only the hosts know if their server then flushes in time."""
+    return directives_in(master.server_config).get(b"io-threads", "1") != "1"
+
+
 def _settled(master: Master, was: MasterRecord | None) -> Master:
     key, wants_flushing = f"masters.{master.name}", master.appendfsync == "always"
     for line in master.server_config:

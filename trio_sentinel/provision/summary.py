@@ -50,6 +50,10 @@ FLUSHING: Final = (
     'more, which doctor measures. For speed instead, set appendfsync = "everysec" in the inventory.'
 )
 NO_FLUSHING: Final = "A power failure can lose the last confirmed writes to {names}."
+IO_THREADS: Final = (
+    "With io-threads, Redis 8.2 and later can acknowledge a write before flushing it, so a power failure can lose "
+    "confirmed writes to {names}. On those servers, remove io-threads from server_config."
+)
 HOST_DETECTION: Final = (
     "A master whose host is silent is replaced after {seconds:g} s. The cost: a network outage of that length causes a "
     "failover too."
@@ -182,6 +186,8 @@ def _bypassing(master: Master) -> dict[str, str]:
 
 
 def _flushing(master: Master) -> str:
+    if flushing.flushes(master) and flushing.has_io_threads(master):
+        return "on, but with io-threads, a power failure can lose confirmed writes on Redis 8.2 and later"
     if flushing.flushes(master):
         return "on: confirmed writes survive a power failure, and wait for two fsyncs or more"
     advice = "" if master.appendfsync else '. To prevent that, set appendfsync = "always"; doctor predicts the cost'
@@ -211,6 +217,8 @@ def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
     for title, text, flushes in (("flushing", FLUSHING, True), ("no flushing", NO_FLUSHING, False)):
         if names := [master.name for master in durable if flushing.flushes(master) is flushes]:
             yield title, text.format(names=", ".join(names))
+    if names := [master.name for master in durable if flushing.flushes(master) and flushing.has_io_threads(master)]:
+        yield "I/O threads", IO_THREADS.format(names=", ".join(names))
     yield "salvage", SALVAGE
     yield "crash detection", CRASH_DETECTION.format(seconds=plan.deployment.detect.crash_after or 0)
     if (host_after := plan.deployment.detect.host_after) is not None:

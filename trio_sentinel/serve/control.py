@@ -163,11 +163,13 @@ def starting(
     *,
     carried: Marker | None = None,
     flushes: bool = False,
+    acknowledges_early: bool = False,
     is_restored: bool = False,
     now_s: int,
 ) -> tuple[Control, Title]:
     """The records to save before a server starts, and the notes for its title. `end` is None if the files were not
-    counted. A clean shutdown does not make a file complete, because it may have been incomplete before."""
+    counted. A clean shutdown does not make a file complete, because it may have been incomplete before.
+    `acknowledges_early`: its settings do not suffice. Release 0.4.0 has kept ``flushed`` for such a server too."""
     position, cut = None, control.cut
     if end is not None:
         # A cut outlasts clean exits, until the server has written or replicated again.
@@ -176,11 +178,11 @@ def starting(
         position = end._replace(is_whole=place != cut, noted_at_s=now_s)
     elif files.is_enabled and not files.has_data:  # so the sentinels know from the first day that it will be counted
         position = FileEnd(None, 0, replicated_bytes=0)
-    is_complete = files.is_enabled and _matches(control.flushed, files.identity)
+    is_complete = files.is_enabled and _matches(control.flushed, files.identity) and not acknowledges_early
     notes = Title(
         position=position,
         carried=carried if position is not None and position.marker is None else None,
-        flushing=Flushing(now_s, flushes, is_complete) if flushes or is_complete else None,
+        flushing=Flushing(now_s, flushes and not acknowledges_early, is_complete) if flushes or is_complete else None,
         restored_start_s=now_s if is_restored else None,
     )
     after = control._replace(

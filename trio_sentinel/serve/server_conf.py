@@ -101,6 +101,7 @@ class ServerConf:
     """Whether it has the settings of `FLUSHING`."""
     loads_truncated: bool = True
     """False if the operator wants to decide about an append-only file that ends inside a write."""
+    io_threads: int = 1
     saves_dumps: bool = True
     """False with ``save ""``."""
     skips_last_dump: bool = False
@@ -171,6 +172,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         appendonly=is_on("appendonly"),
         flushes=all(flushing.get(name, its).lower() == its for name, its in FLUSHING.items()),
         loads_truncated=values.get("aof-load-truncated", "").lower() != "no",
+        io_threads=_number(values.get("io-threads"), 1),
         saves_dumps=values.get("save") != "",
         skips_last_dump="nosave" in values.get("shutdown-on-sigterm", "").lower().split(),
         aof_dir=path(values.get("appenddirname", "appendonlydir")),

@@ -30,7 +30,7 @@ from trio_sentinel.serve.aof_tail import read_tail_in_time
 from trio_sentinel.serve.checkpoints import record_checkpoints
 from trio_sentinel.serve.control import Exit
 from trio_sentinel.serve.data_files import is_dump_stale, note_run_without_aof
-from trio_sentinel.serve.flushing import watch_flushing
+from trio_sentinel.serve.flushing import watch_flushing, will_acknowledge_early
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -227,6 +227,7 @@ class Supervisor:
         """Save the records of a start, and return its notes. A master's file is compared with no other, and so is not
         counted."""
         conf = self._plan.conf
+        acknowledges_early = await will_acknowledge_early(self._plan.words, conf, self._log)
         tail = None if is_master else await read_tail_in_time(conf)
         carried, before = await carried_count(conf), control_files.read(conf)
         after, notes = control.starting(
@@ -235,6 +236,7 @@ class Supervisor:
             None if tail is None else tail.end,
             carried=carried,
             flushes=conf.flushes,
+            acknowledges_early=acknowledges_early,
             is_restored=is_installed(conf),
             now_s=int(time.time()),
         )

@@ -11,6 +11,7 @@ from tests.lab.harness.served import served_servers
 from tests.lab.harness.servers import FLAVOURS
 from tests.real.programs.test_serve_position import notes, read_position, served_replica, title_after_restart
 from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.records.profile import read_profile
 from trio_sentinel.model.records.title import LAUNCH_S
 from trio_sentinel.model.values import Marker
 from trio_sentinel.wire import readings
@@ -121,3 +122,11 @@ def test_a_clean_shutdown_leaves_a_file_as_complete_as_it_was(lab, server, was_c
     server.spawn()
     lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
     assert notes(server).flushing.is_file_complete == was_complete
+
+
+def test_io_threads_end_the_flushing_only_where_they_acknowledge_early(lab, flavour) -> None:
+    server = served_replica(lab, flavour, "io-threads 2")
+    info = "".join(f"\n{name}:{value}\r" for name, value in server.info("server").items())
+    profile = read_profile(info.encode())
+    assert notes(server).flushing.is_on != profile.version.has_early_threads
+    assert profile.acknowledges_early == profile.version.has_early_threads

@@ -10,6 +10,7 @@ import pytest
 from tests.sim.test_durable import (
     cut,
     deployment,
+    report,
     servers,
     until_detached,
     with_a_lagging_replica,
@@ -167,6 +168,19 @@ situation(
     Code.UNCOMPARED_FILES,
     "failover: A rewrite hides which append-only file has the last confirmed writes, so 192.0.2.1:6379 must answer too",
 )(with_rewritten_replicas)
+
+
+@situation(
+    Code.ACKNOWLEDGES_EARLY,
+    "master: With io-threads, Redis on 192.0.2.3:6379 can acknowledge a write before it has flushed it, so a power "
+    "failure can lose confirmed writes",
+)
+def one_server_has_io_threads():
+    made = with_files(flushes=True)
+    observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[2]]
+    observed.info_text, observed.profile = b"\nredis_version:8.8.0\nio_threads_active:1\naof_enabled:1", None
+    assert report(made).promise == "last-seconds"
+    return made
 
 
 @situation(

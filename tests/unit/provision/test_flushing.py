@@ -52,3 +52,9 @@ def test_a_misspelled_appendfsync_is_refused(init) -> None:
 def test_flushing_needs_the_durable_set_up(init) -> None:
     write('setup = "available"\nappendfsync = "always"')
     assert 'needs setup = "durable"' in init("shop")[1]
+
+
+@pytest.mark.parametrize(("threads", "warns"), [(1, False), (4, True)])
+def test_io_threads_get_a_warning(init, threads: int, warns: bool) -> None:
+    write(f'server_config = ["io-threads {threads}"]')
+    assert ("With io-threads" in init("shop")[1]) is warns

@@ -16,9 +16,9 @@ from tests.unit.serve.test_aof_tail import WRITE, files
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Flushing
-from trio_sentinel.serve import control_files
+from trio_sentinel.serve import control, control_files
 from trio_sentinel.serve.data_files import extent_file, flushed_file, incremental_paths, resync_file, stop_file
-from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing
+from trio_sentinel.serve.flushing import OFF_PERIOD_S, watch_flushing, will_acknowledge_early
 from trio_sentinel.serve.own_server import OwnServer
 from trio_sentinel.serve.pinned_files import Pins
 from trio_sentinel.serve.server_conf import FLUSHING
@@ -49,6 +49,7 @@ class Server(Process):
         self.conf = evolve(self.conf, dump=str(directory / "dump.rdb"))
         self.settings = FLUSHING | {TITLE_SETTING: "{title} relay=9379", "repl-diskless-load": "disabled"}
         self.info = IDLE | {"role": "slave", "master_link_status": "up"}
+        self.about = "redis_version:8.8.0\r\nio_threads_active:0"
         self.after_info = lambda: None
         self.log, self.synced = [], []
 
@@ -59,6 +60,8 @@ class Server(Process):
             case "CONFIG", "SET", name, value:
                 self.settings[name] = value
                 return resp.OK
+            case "INFO", "server":
+                return resp.bulk(f"# Server\r\n{self.about}\r\n")
         assert words == ("INFO", "persistence", "replication")
         reply = resp.bulk("".join(f"{name}:{value}\r\n" for name, value in self.info.items()))
         self.after_info()
@@ -383,3 +386,29 @@ async def test_a_transfer_leaves_the_files_complete_if_its_end_will_show(server,
     server.info |= {"master_link_status": "down", "master_sync_in_progress": 1}
     await server.watch()
     assert server.restarts_complete() is is_complete
+
+
+@pytest.mark.parametrize(
+    ("about", "is_on"),
+    [("redis_version:8.8.0", False), ("redis_version:8.0.6", True), ("valkey_version:9.1.0", True)],
+)
+async def test_io_threads_end_the_flushing_of_servers_that_acknowledge_early(server, autojump_clock, about, is_on):
+    await server.watch()
+    server.about = f"{about}\r\nio_threads_active:1"
+    await server.watch()
+    assert (Title.of(server.settings).flushing.is_on, server.restarts_complete()) == (is_on, is_on)
+
+
+@pytest.mark.parametrize(
+    ("version", "threads", "is_early"),
+    [("Redis server v=8.8.0", 2, True), ("Redis server v=8.8.0", 1, False), ("Valkey server v=9.1.0", 2, False)],
+)
+async def test_such_a_server_starts_without_the_record_of_0_4_0(server, tmp_path, version, threads, is_early):
+    (program := tmp_path / "any-server").write_text(f"#!/bin/sh\necho {version}\n")
+    program.chmod(0o755)
+    conf, files = evolve(server.conf, io_threads=threads), control_files.look(server.conf)
+    early = await will_acknowledge_early([str(program), "a.conf"], conf, lambda level, text: server.log.append(text))
+    before = control.Control(flushed=files.identity)
+    after, notes = control.starting(before, files, None, flushes=True, acknowledges_early=early, now_s=7)
+    assert notes.flushing == Flushing(7, not is_early, not is_early)
+    assert (after.flushed is None, len(server.log)) == (is_early, is_early)

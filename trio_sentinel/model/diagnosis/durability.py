@@ -41,7 +41,7 @@ def promise(s: Situation, master: Master) -> Promise | None:
         return None
     if any(profile_of(one).skips_transactions(one.users) for one in known):
         return "memory"
-    if all(map(flushing.is_on, known)):
+    if all(flushing.is_on(one) and not profile_of(one).acknowledges_early for one in known):
         return "flushed"
     has_files = all(one.data is not None and one.data.aof_bytes is not None for one in known)
     titles = (Title.of(one.durability.settings) for one in known)
@@ -90,6 +90,11 @@ def _of_flushing(s: Situation, master: Master) -> Iterator[Reason]:
     """If no server flushes, that is a choice. The settings of a disconnected one may be out of date."""
     servers = (s.server(master, one) for one in membership.members(master))
     known = [one for one in servers if one.command.open and one.durability.settings]
+    # It has that note if its settings ask for flushing. The `serve` of 0.4.0 even reports that it flushes.
+    early = [one for one in known if one.notes.flushing is not None and profile_of(one).acknowledges_early]
+    if early:
+        yield because(Code.ACKNOWLEDGES_EARLY, servers=listed([shown(s.state, one.address) for one in early]))
+    known = [one for one in known if one not in early]
     weaker = [shown(s.state, one.address) for one in known if not flushing.is_on(one)]
     if 0 < len(weaker) < len(known):
         yield because(Code.NOT_FLUSHING, servers=listed(weaker))

@@ -554,6 +554,10 @@ class Code(enum.Enum):
         "Flushing is off on {servers}, unlike on the other servers, so a power failure can lose confirmed writes",
         "Finish the rollout if one is in progress. Otherwise set appendonly yes, appendfsync always, "
         "no-appendfsync-on-rewrite no and repl-diskless-sync yes there, and run the server under trio-sentinel serve")
+    ACKNOWLEDGES_EARLY = ("not-flushing/io-threads",
+        "With io-threads, Redis on {servers} can acknowledge a write before it has flushed it, so a power failure can "
+        "lose confirmed writes",
+        "Set io-threads 1 there, and restart those servers one at a time")
     STREAM_READER = ("stream-reader",
         "A tool at {hosts} reads the master's stream and counts for WAIT, so a confirmed write may be on no replica",
         "Connect it to a replica instead. Until then, a failover needs the old master")

@@ -57,6 +57,11 @@ class Version(NamedTuple):
         is_fixed = self.release >= (8, 8) if self.product == REDIS else (*self.release, self.patch) >= (9, 1, 2)
         return self.is_redis_family and self.release >= (7, 0) and not is_fixed
 
+    @property
+    def has_early_threads(self) -> bool:
+        """Whether I/O threads may make it reply and acknowledge before its fsync. Redis 8.0 does not, and 8.6 does."""
+        return self.product == REDIS and self.release > (8, 0)
+
     def cannot_load(self, master: Version) -> bool:
         """Whether the snapshot of `master` is known to be in a format that it rejects."""
         return self.is_redis_family and master.is_redis_family and self._rdb_format < master._rdb_format
@@ -85,6 +90,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     """One server. None: it does not report that."""
 
     version: Version | None = None
+    has_io_threads: bool = False
     maxmemory: int | None = None
     used_memory: int = 0
     """What counts against ``maxmemory``."""
@@ -110,6 +116,11 @@ class Profile(Struct, frozen=True, kw_only=True):
     def evicts_new_keys(self) -> bool:
         """Whether it may evict a key that was just written and has no expiry time."""
         return bool(self.maxmemory) and self.eviction_policy in ("allkeys-lfu", "allkeys-random")
+
+    @property
+    def acknowledges_early(self) -> bool:
+        """Whether it may acknowledge a write before it has flushed it, even with ``appendfsync always``."""
+        return self.has_io_threads and self.version is not None and self.version.has_early_threads
 
     @property
     def has_one_aof(self) -> bool:
@@ -146,6 +157,7 @@ def read_profile(info: bytes) -> Profile:
         found = pattern.match(info, at)
         return None if found is None else found[0]
 
+    threads = find(b"\nio_threads_active:")
     clients, maxclients = find(b"\nconnected_clients:"), find(b"\nmaxclients:")
     used, maxmemory, policy = find(b"\nused_memory:"), find(b"\nmaxmemory:"), find(b"\nmaxmemory_policy:", _WORD)
     not_counted, appendonly = find(b"\nmem_not_counted_for_evict:"), find(b"\naof_enabled:")
@@ -153,6 +165,7 @@ def read_profile(info: bytes) -> Profile:
     good_replicas = find(b"\nmin_slaves_good_slaves:")
     return Profile(
         version=_version(info),
+        has_io_threads=threads == b"1",
         maxmemory=None if maxmemory is None else int(maxmemory),
         used_memory=max(0, int(used or 0) - int(not_counted or 0)),
         eviction_policy=None if policy is None else policy.decode(),
