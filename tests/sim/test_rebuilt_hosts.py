@@ -199,3 +199,19 @@ def test_a_rescue_also_overwrites_the_servers_that_return_later() -> None:
     for host in (2, 0, 1):
         site.boot(host, wait_s=20)
     assert sum(one.link_up for one in servers(site)) == 2
+
+
+@BOTH_SETUPS
+@pytest.mark.parametrize("is_sentinel_late", [False, True])
+def test_the_only_copy_is_kept_if_its_host_had_the_master(durable, is_sentinel_late) -> None:
+    site = Site(durable)
+    switch_over(site, 2)
+    site.power_off(0, 1, 2)
+    site.boot(0, rebuilt=True)
+    site.boot(1, rebuilt=True, wait_s=30)
+    site.write(site.servers[0])
+    if is_sentinel_late:
+        site.restart(site.servers[2])
+        site.advance(3)
+    site.boot(2, wait_s=120)
+    assert site.copies()[2]

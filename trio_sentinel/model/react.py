@@ -27,7 +27,7 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.servers import identity, role_changes
+from trio_sentinel.model.servers import identity, overwrites, role_changes
 from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
@@ -185,6 +185,9 @@ def _reconfig_script(s: Situation, master: Master, role: str, old: Address, new:
 
 
 def _repoint(s: Situation, master: Master, replica: Address, to: Address) -> Effect:
+    """The rules attach no server in conflict with `to`. An old master must stop all the same, so it is detached."""
+    if not detach_address.is_mark(to) and overwrites.conflict(s, master, replica, to) is not None:
+        to = detach_address.UNASSIGNED
     observed, host = s.server(master, replica), s.state.announced_host(to.host)
     plan = salvage.plan(s, master, replica, to)
     return Repoint(master.link(replica), host, to.port, abort_handover=observed.handing_over, salvage=plan)

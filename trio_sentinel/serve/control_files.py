@@ -108,6 +108,20 @@ def note_exit(conf: ServerConf, how: Exit) -> None:
             _sync_data(conf)
     with suppress(OSError):
         save(conf, before, control.exited(before, look(conf), how))
+    with suppress(OSError):
+        _path(conf, "provenance-stop").unlink(missing_ok=True)
+        _path(conf, "provenance-stop").hardlink_to(data_files.stop_file(conf))
+
+
+def take_provenance(conf: ServerConf) -> Provenance | None:
+    """`read_provenance` before a start. After a rollback, an earlier release runs the server without keeping that
+    record. But it replaces ``stopped``, so a link to that of the last exit shows whether the record is stale."""
+    link = _path(conf, "provenance-stop")
+    with suppress(OSError):
+        if _content(link) not in (None, _content(data_files.stop_file(conf))) and read_provenance(conf) != UNRECORDED:
+            save_provenance(conf, None)
+        _withdraw(link)
+    return read_provenance(conf)
 
 
 def read_provenance(conf: ServerConf) -> Provenance | None:

@@ -130,6 +130,8 @@ class OverwriteGuard:
         self._conf, self._access, self._log = conf, access, log
         self._claim = Claim(stored=None, reported=None)
         self._source: _Source | None = None
+        self._unchecked: Address | None = None
+        """A master that `serve` itself is giving the server, although it has not answered."""
         self._pins = Pins(conf, log)
 
     @property
@@ -145,7 +147,7 @@ class OverwriteGuard:
         """Returns the master with which the server may start: `master`, or the address of a detached server."""
         conf, has_keys = self._conf, saved_data(self._conf).any
         await self._pins.settle()
-        self._claim = Claim(stored=control_files.read_provenance(conf), reported=None)
+        self._claim = Claim(stored=control_files.take_provenance(conf), reported=None)
         claim = provenance.starting(
             self._claim.stored,
             has_files=uses_aof(conf),
@@ -157,15 +159,21 @@ class OverwriteGuard:
         await self._store(claim)
         if master is None or detach_address.is_mark(master) or not has_keys:
             return master
+        if (checked := await self.checked(master)) == master:
+            self._source, self._unchecked = _Source(master, is_allowed=False), None
+        return checked
+
+    async def checked(self, master: Address) -> Address:
+        """What `serve` itself may give the server: `master`, or else the address of a detached server."""
         report = None
         with trio.move_on_after(START_CHECK_S):
             report = await ask_master(master, self._access)
         if report is None:
+            self._unchecked = master
             await self._pins.pin()
-        elif (found := conflict(claim.reported, report.provenance)) is not None:
+        elif (found := conflict(self._claim.reported, report.provenance)) is not None:
             self._log(Level.WARNING, _why_detached(master, found))
             return detach_address.UNASSIGNED
-        self._source = _Source(master, is_allowed=False)
         return master
 
     async def run(self, server: OwnServer) -> None:
@@ -183,8 +191,10 @@ class OverwriteGuard:
     async def _look(self, session: Session, info: Fields, nursery: trio.Nursery) -> Claim:
         address = Address(str(info.get("master_host", "")), number(info, "master_port"))
         if (address if address.port else None) != (self._source and self._source.address):
-            await self._pins.release()
-            self._source = _Source(address, is_allowed=True) if address.port else None
+            is_checked, self._unchecked = address != self._unchecked, None
+            if is_checked:
+                await self._pins.release()
+            self._source = _Source(address, is_allowed=is_checked) if address.port else None
         was_rescued, self._was_rescued = self._was_rescued, False
         if info.get("role") == "master":
             if not self._claim.is_master:
@@ -195,7 +205,7 @@ class OverwriteGuard:
             return provenance.as_master(
                 self._claim, has_copied=has_copied, is_followed=_is_followed(info), now_us=now_us
             )
-        claim = provenance.as_replica(self._claim)
+        claim = provenance.as_replica(self._claim, has_copied=info.get("repl_backlog_active") == "1")
         if (source := self._source) is None:
             return claim
         source.note_link(info)

@@ -68,9 +68,9 @@ def rescued(claim: Claim, now_us: int) -> Claim:
     return Claim(stored=chosen, reported=chosen, is_master=True)
 
 
-def as_replica(claim: Claim) -> Claim:
-    """The server is a replica, or detached."""
-    return Claim(stored=claim.stored, reported=claim.stored or claim.reported)
+def as_replica(claim: Claim, *, has_copied: bool = False) -> Claim:
+    """The server is a replica, or detached. Once it `has_copied` a master, it is no longer a new deployment."""
+    return Claim(stored=claim.stored, reported=claim.stored or (None if has_copied else claim.reported))
 
 
 def linked(claim: Claim, master: Provenance | None) -> Claim:

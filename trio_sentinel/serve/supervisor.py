@@ -301,12 +301,13 @@ class Supervisor:
                 if told.named is None or await is_here(told.named, self._plan.conf):
                     await sentinels.changed(told)
                     continue
+                master = await self._guard.checked(told.named) if self._guard.is_needed else told.named
                 try:
-                    reply = await sentinels.tell(here, "REPLICAOF", told.named.host, str(told.named.port))
+                    reply = await sentinels.tell(here, "REPLICAOF", master.host, str(master.port))
                 except NoAnswer:
                     reply = ErrorText("")
                 if not isinstance(reply, ErrorText):
-                    self._log(Level.NOTICE, f"A failover happened during startup: now replicating from {told.named}")
+                    self._log(Level.NOTICE, f"A failover happened during startup: the server is now {_role(master)}")
                     return
                 await trio.sleep(AGAIN_S)
 

@@ -38,7 +38,7 @@ def _play(shop: Release, name: str, steps: Callable[[], None]) -> None:
     except (Wrong, OSError) as error:
         shop.results.append({"is_wrong": True, "error": str(error)})
     logs = str(shop.save_logs()) if any(one["is_wrong"] for one in shop.results) else ""
-    for found in shop.results:
+    for found in shop.results or [{"is_wrong": False}]:
         about = {"name": name, "setup": shop.setup, "logs": logs, "took_s": time.monotonic() - began_s}
         print(json.dumps(about | found), flush=True)
     shop.results.clear()

@@ -16,6 +16,8 @@ from trio_sentinel.model.records.provenance import UNRECORDED, Provenance, Prove
 from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage, Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.serve import control_files
+from trio_sentinel.serve.control import Exit
+from trio_sentinel.serve.data_files import stop_file
 from trio_sentinel.serve.overwrite_guard import OverwriteGuard
 from trio_sentinel.serve.own_server import OwnServer
 
@@ -178,3 +180,26 @@ async def test_only_a_rescue_lets_a_promoted_server_replace_all_data(site: Site,
     site.replica.info |= {"role": "master", "master_port": "0"}
     await trio.sleep(2)
     assert site.replica.title.provenance.value.replaces is is_rescued
+
+
+@pytest.mark.parametrize(("stopped", "expected"), [("same", OURS), ("later", None), ("missing", None)])
+async def test_a_record_is_void_once_an_earlier_release_has_run_the_server(site, stopped, expected, autojump_clock):
+    control_files.note_exit(site.conf, Exit(is_clean=True))
+    if stopped != "same":
+        stop_file(site.conf).unlink()
+    if stopped == "later":
+        stop_file(site.conf).write_text("99999999999\n")
+    for _ in range(2):
+        await site.guard.before_start(detach_address.UNASSIGNED)
+        assert site.stored == expected
+
+
+async def test_a_master_that_serve_names_unchecked_is_no_decision_of_an_operator(site, nursery, autojump_clock):
+    await site.guard.before_start(None)
+    site.master.is_up = False
+    assert await site.guard.checked(OTHER) == OTHER
+    site.new_master(REBUILT, "other")
+    site.replica.info["master_link_status"] = "down"
+    nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
+    await trio.sleep(1)
+    assert DETACH in site.replica.commands

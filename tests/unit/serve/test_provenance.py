@@ -119,3 +119,8 @@ def test_a_replica_can_miss_all_the_promotions_that_are_kept() -> None:
 
 def test_a_rescue_replaces_newer_data() -> None:
     assert conflict(OURS, rescued(started(Provenance(100, 1, "aaaa")), NOW).stored) is None
+
+
+def test_an_empty_server_that_has_copied_an_unread_master_claims_nothing() -> None:
+    empty = started(OURS, files=False, keys=False)
+    assert (as_replica(empty).reported, as_replica(empty, has_copied=True).reported) == (NEW, None)

@@ -33,14 +33,10 @@ def is_held(s: Situation, master: Master, server: Address) -> bool:
     """Whether a server answers, and is kept from copying a master that answers too."""
     observed = s.server(master, server)
     do_answer = observed.command.open and not observed.loading and s.server(master).command.open
-    if not (do_answer and master.role is Role.MASTER and is_stray(s, master, observed)):
+    is_stray = master.replicas[server].role is Role.MASTER or positions.follows_another(s, master, observed)
+    if not (do_answer and master.role is Role.MASTER and is_stray):
         return False
     return conflict(s, master, server, master.address) is not None
-
-
-def is_stray(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica would have to be attached."""
-    return master.replicas[observed.address].role is Role.MASTER or positions.follows_another(s, master, observed)
 
 
 def rescued(s: Situation, master: Master) -> Address | None:

@@ -63,7 +63,7 @@ class Guard:
                 self.claim, has_copied=has_copied, is_followed=is_followed, now_us=self._now_us
             )
             return
-        self.claim = provenance.as_replica(self.claim)
+        self.claim = provenance.as_replica(self.claim, has_copied=server.stream.has_backlog)
         if master is not None and server.link_up and master.server.replid == server.replid:
             self.claim = provenance.linked(self.claim, master.reported)
         if master is None or self.conflict(master) is None:

@@ -82,15 +82,15 @@ def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) 
 
 
 def ask_provenance(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """It runs after each INFO. A server that would have to be attached is compared with the master by their titles
-    (``overwrites.py``), which change with each promotion. Only servers with an append-only file have such notes."""
-    if master.failover or observed.is_configured_master or observed.data is None or observed.data.aof_bytes is None:
+    """Keep the titles current by which ``overwrites.py`` compares servers. It runs after each INFO. In durable mode
+    `ask` does that too. Only a server with an append-only file can have such a note, and only under ``serve``."""
+    if observed.data is None or observed.data.aof_bytes is None:
         return
-    if not overwrites.is_stray(s, master, observed):
-        return
-    if s.confirmations(master) and not overwrites.is_held(s, master, observed.address):
-        return  # `ask` has read them
-    for one in (observed, s.server(master)):
+    is_unread = observed.durability.title_asked_at_ms < (observed.command.opened_at_ms or 0)
+    wanted = [observed] if not s.confirmations(master) and (is_unread or observed.notes.is_from_serve) else []
+    if not observed.is_configured_master and overwrites.is_held(s, master, observed.address):
+        wanted = [observed, s.server(master)]  # one of the two may be out of date
+    for one in wanted:
         is_due = s.now_ms >= one.durability.title_asked_at_ms + REREAD_MS
         if is_due and identity.is_ours(one) and not one.loading and one.pending < PENDING_LIMIT:
             one.durability.title_asked_at_ms = s.now_ms
