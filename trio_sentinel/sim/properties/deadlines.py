@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from attrs import frozen
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.effects import UnpauseWriters
 from trio_sentinel.model.observations import PeerObservation, ServerObservation
 from trio_sentinel.model.state import Master, Reconf, ReconfiguringReplicas, SendingPromotion
 from trio_sentinel.model.values import Address
@@ -164,7 +165,8 @@ class Deadlines:
         if server is None or server.old:
             abstain("writers", "the server is too old for UNPAUSE")
             return  # nothing ends the pause of an old server, which is short, before its time
-        if not self._obeys(sentinel, server) or not sentinel.is_connected(master.link()):
+        is_late = UnpauseWriters in self.cluster.network.late
+        if is_late or not self._obeys(sentinel, server) or not sentinel.is_connected(master.link()):
             abstain("writers", UNREACHED)
             return
         paused_at_ms = now_ms - (sentinel.clock_ms() - phase.paused_at_ms)
