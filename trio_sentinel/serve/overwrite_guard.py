@@ -70,6 +70,8 @@ async def ask_master(master: Address, access: Access) -> Report | None:
     if not isinstance(text, str) or isinstance(settings, ErrorText):
         return Report()
     info = info_fields(text)
+    if info.get("master_port") == "0" and info.get("loading") == "0" and not keys_in(info):
+        return None  # a rebuilt server that awaits an election: it sends no snapshot, and has no data to compare yet
     started_at_s = number(info, "server_time_usec") // 10**6 - number(info, "uptime_in_seconds")
     note = Title.of(fields_of(settings)).of_process(started_at_s).provenance
     replids = (str(info.get("master_replid")), str(info.get("master_replid2")))

@@ -203,3 +203,16 @@ async def test_a_master_that_serve_names_unchecked_is_no_decision_of_an_operator
     nursery.start_soon(site.guard.run, OwnServer(site.conf, ACCESS, site.deployment.write))
     await trio.sleep(1)
     assert DETACH in site.replica.commands
+
+
+async def test_an_empty_server_that_awaits_an_election_is_no_threat_yet(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    await site.lose_master()
+    site.new_master(REBUILT, "other")
+    site.master.info |= {"master_port": "0"}
+    del site.master.info["db0"]
+    await trio.sleep(5)
+    assert DETACH not in site.replica.commands
+    del site.master.info["master_port"]
+    await trio.sleep(0.25)
+    assert DETACH in site.replica.commands

@@ -188,7 +188,10 @@ class ServedServer(FakeServer):
 
     def _guard_of_master(self) -> Guard | None:
         master = self._master_server()
-        return master.guard if isinstance(master, ServedServer) and self._reaches_master() else None
+        if not (isinstance(master, ServedServer) and self._reaches_master()):
+            return None
+        awaits_election = master.master is not None and not master.master.port and not master.data.all_keys
+        return None if awaits_election else master.guard
 
     # ------------------------------------------------------------ exit
 
