@@ -176,6 +176,8 @@ class OverwriteGuard:
         elif (found := conflict(self._claim.reported, report.provenance)) is not None:
             self._log(Level.WARNING, _why_detached(master, found))
             return detach_address.UNASSIGNED
+        elif not self._claim.is_master:
+            await self._store(provenance.attached(self._claim, report.provenance))
         return master
 
     async def run(self, server: OwnServer) -> None:
@@ -236,7 +238,9 @@ class OverwriteGuard:
             source.is_allowed = await _is_empty(session)
         has_copied = info.get("master_link_status") == "up" and report.replids[:1] == (replid,)
         source.is_allowed &= found is not None and not has_copied
-        return provenance.linked(claim, report.provenance) if has_copied else claim
+        if has_copied:
+            return provenance.linked(claim, report.provenance)
+        return claim if found else provenance.attached(claim, report.provenance)
 
     async def _publish(self, server: OwnServer, session: Session, claim: Claim) -> None:
         """The title comes first. Without it no replica takes this provenance, so the record must not insist on it."""

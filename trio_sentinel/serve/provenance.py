@@ -4,7 +4,7 @@
 |---|---|
 | a start without data | a new deployment, unless the server copies a master before it becomes one |
 | a restore, a rescue, or ``force-master.signal`` | a new deployment that replaces all earlier ones |
-| a replica has a link to its master | the master's |
+| a master has passed the check | the master's. An empty server waits for the link, or it could pass for a copy |
 | a promotion | the next epoch. It is stored only once a replica follows, so failed promotions do not add up |
 | a promotion of data from a master whose provenance was not read | as for a restore, or its replicas would refuse it |
 """
@@ -71,6 +71,16 @@ def rescued(claim: Claim, now_us: int) -> Claim:
 def as_replica(claim: Claim, *, has_copied: bool = False) -> Claim:
     """The server is a replica, or detached. Once it `has_copied` a master, it is no longer a new deployment."""
     return Claim(stored=claim.stored, reported=claim.stored or (None if has_copied else claim.reported))
+
+
+def attached(claim: Claim, master: Provenance | None) -> Claim:
+    """A master with this provenance has passed the check, and its data may arrive at any moment. If the record came
+    only after the data, a crash in between would make the server look like an older copy. The promotion is
+    not settled for this server until it has a link."""
+    if claim.stored is None or master is None or master[:3] == claim.stored[:3]:
+        return claim
+    coming = master._replace(is_settled=False)
+    return Claim(stored=coming, reported=coming)
 
 
 def linked(claim: Claim, master: Provenance | None) -> Claim:

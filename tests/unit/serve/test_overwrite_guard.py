@@ -21,7 +21,7 @@ from trio_sentinel.serve.data_files import stop_file
 from trio_sentinel.serve.overwrite_guard import OverwriteGuard
 from trio_sentinel.serve.own_server import OwnServer
 
-OURS, REBUILT = Provenance(100, 5), Provenance(200)
+OURS, REBUILT = Provenance(100, 5, "aaaa", is_settled=True), Provenance(200)
 DETACH = f"REPLICAOF {detach_address.UNASSIGNED.host} 0"
 LINKED = {"master_link_status": "up", "master_replid": "ours"}
 
@@ -92,7 +92,7 @@ async def test_a_damaged_record_still_protects_the_data(site: Site, autojump_clo
 
 async def test_a_linked_replica_follows_the_epoch_of_its_master(site: Site, nursery, autojump_clock) -> None:
     await site.run(nursery)
-    site.new_master(later := Provenance(100, 6), "ours")
+    site.new_master(later := Provenance(100, 6, "aaaabbbb"), "ours")
     await trio.sleep(10)
     assert site.stored == site.replica.title.provenance.value == later
 

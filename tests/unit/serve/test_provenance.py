@@ -13,7 +13,7 @@ from trio_sentinel.model.records.provenance import (
     conflict,
 )
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.serve.provenance import SETTLED_US, Claim, as_master, as_replica, linked, rescued, starting
+from trio_sentinel.serve.provenance import SETTLED_US, Claim, as_master, as_replica, attached, linked, rescued, starting
 
 OURS, NOW = Provenance(100, 5, "bbbbcccc", is_settled=True), 200
 UNSETTLED = OURS._replace(is_settled=False)
@@ -38,7 +38,13 @@ NEW, REPLACING = Provenance(NOW), Provenance(NOW, replaces=True)
         pytest.param(Provenance(300), REPLACING, Conflict.OTHER_DEPLOYMENT, id="begun after the restore"),
         pytest.param(UNRECORDED, REPLACING, None, id="restored before its upgrade"),
         pytest.param(UNRECORDED, NEW, Conflict.OTHER_DEPLOYMENT, id="just upgraded, and the master is rebuilt"),
-        pytest.param(Provenance(0, 1, "aaaa"), UNRECORDED, Conflict.OLDER_EPOCH, id="a disk from before the upgrade"),
+        pytest.param(UNSETTLED, Provenance(100, 4, "bbbb"), None, id="it crashed before its own record"),
+        pytest.param(
+            Provenance(0, 1, "aaaa", is_settled=True),
+            UNRECORDED,
+            Conflict.OLDER_EPOCH,
+            id="a disk from before the upgrade",
+        ),
         pytest.param(OURS, None, None, id="the master is rolled back"),
         pytest.param(None, NEW, None, id="its first copy is a moment old"),
     ],
@@ -99,7 +105,8 @@ def test_a_replica_takes_the_provenance_of_its_master() -> None:
 
 def test_data_from_before_the_upgrade_gets_a_promotion_that_replaces_nothing() -> None:
     upgraded = promoted(started(UNRECORDED, is_master=True), is_followed=True).stored
-    assert conflict(UNRECORDED, upgraded) is None and conflict(upgraded, UNRECORDED) and conflict(OURS, upgraded)
+    assert conflict(UNRECORDED, upgraded) is None and conflict(OURS, upgraded)
+    assert conflict(upgraded._replace(is_settled=True), UNRECORDED) is Conflict.OLDER_EPOCH
 
 
 def test_a_promotion_is_settled_once_it_has_been_followed_for_a_while() -> None:
@@ -124,3 +131,10 @@ def test_a_rescue_replaces_newer_data() -> None:
 def test_an_empty_server_that_has_copied_an_unread_master_claims_nothing() -> None:
     empty = started(OURS, files=False, keys=False)
     assert (as_replica(empty).reported, as_replica(empty, has_copied=True).reported) == (NEW, None)
+
+
+def test_a_replica_with_data_records_a_promotion_before_it_can_have_its_writes() -> None:
+    later = Provenance(100, 6, "ccccdddd", is_settled=True)
+    assert attached(started(OURS), later).stored == later._replace(is_settled=False)
+    assert attached(started(OURS), UNSETTLED).stored == OURS
+    assert attached(started(OURS, files=False, keys=False), later).reported == NEW

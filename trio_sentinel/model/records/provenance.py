@@ -61,10 +61,10 @@ def conflict(own: Provenance | None, master: Provenance | None) -> Conflict | No
         return None
     if own.deployment != master.deployment:
         return None if master.replaces and master.deployment > own.deployment else Conflict.OTHER_DEPLOYMENT
-    if master.epoch < own.epoch:
-        return Conflict.OLDER_EPOCH
-    # A replica records a promotion a moment after it has the data, so the master may rightly lack an unsettled one.
+    # Servers record a promotion a moment after it has happened, so the master may rightly lack an unsettled one.
     epoch = own.epoch if own.is_settled else own.epoch - 1
+    if master.epoch < epoch:
+        return Conflict.OLDER_EPOCH
     if epoch <= 0 or master.promotion(epoch) == own.promotion(epoch):
         return None
     return Conflict.DIVERGED if master.promotion(epoch) else Conflict.TOO_FAR_AHEAD

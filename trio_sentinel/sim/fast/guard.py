@@ -66,8 +66,15 @@ class Guard:
         self.claim = provenance.as_replica(self.claim, has_copied=server.stream.has_backlog)
         if master is not None and server.link_up and master.server.replid == server.replid:
             self.claim = provenance.linked(self.claim, master.reported)
+        else:
+            self.check(master)
         if master is None or self.conflict(master) is None:
             self.allowed = None
+
+    def check(self, master: Guard | None) -> None:
+        """The server has this master, and no link to it yet."""
+        if master is not None and conflict(self.reported, master.reported) is None:
+            self.claim = provenance.attached(self.claim, master.reported)
 
     def conflict(self, master: Guard) -> Conflict | None:
         """Why the server must not connect to that master."""

@@ -103,6 +103,7 @@ class ServedServer(FakeServer):
         if step.master is not None:
             self._keep_files(step.master)
         start()
+        self.guard.check(self._guard_of_master())
         self._end_drain()
 
     def _keep_files(self, master: Address) -> None:
@@ -153,12 +154,14 @@ class ServedServer(FakeServer):
     @property
     def title(self) -> bytes:
         """With the provenance."""
-        return replace(Title.parse(super().title.decode()), provenance=self.guard.note).render().encode()
+        note = None if self.is_bypassed else self.guard.note
+        return replace(Title.parse(super().title.decode()), provenance=note).render().encode()
 
     def follow(self, master: Address | None) -> None:
         """Whoever sends the command has checked that master, or is an operator."""
         self.guard.allowed = master if master != self.master else self.guard.allowed
         super().follow(master)
+        self.world.after(ADOPT_MS, self._look, self.life)
 
     def cron(self, life: int) -> None:
         """With a look of the guard."""
@@ -170,7 +173,7 @@ class ServedServer(FakeServer):
         self.world.after(ADOPT_MS, self._look, self.life)
 
     def _look(self, life: int) -> None:
-        if life == self.life and self.responds:
+        if life == self.life and self.responds and not self.is_bypassed:
             self.guard.look(self._guard_of_master(), self._is_rescued)
 
     def _is_rescued(self) -> bool:
@@ -179,7 +182,7 @@ class ServedServer(FakeServer):
         return self.address in found
 
     def _sync(self, wanted: Address, life: int) -> None:
-        is_due = self.runs and not self.loading and (wanted, life) == (self.master, self.life)
+        is_due = self.runs and not (self.loading or self.is_bypassed) and (wanted, life) == (self.master, self.life)
         master = self._guard_of_master() if is_due and wanted != self.guard.allowed else None
         if master is not None and (found := self.guard.conflict(master)) is not None:
             self._cluster.note(f"serve detaches {self.address}, because the data of {wanted} {found.value}")
@@ -188,7 +191,7 @@ class ServedServer(FakeServer):
 
     def _guard_of_master(self) -> Guard | None:
         master = self._master_server()
-        if not (isinstance(master, ServedServer) and self._reaches_master()):
+        if not (isinstance(master, ServedServer) and self._reaches_master()) or master.is_bypassed:
             return None
         awaits_election = master.master is not None and not master.master.port and not master.data.all_keys
         return None if awaits_election else master.guard
