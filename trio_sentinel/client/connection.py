@@ -197,7 +197,7 @@ async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> tri
 
 
 def _limit_delivery(stream: trio.SocketStream, timeout_s: float) -> None:
-    """Otherwise the kernel retransmits a command for minutes after this program has given up, or has been killed. Only
+    """Otherwise the kernel retransmits a command for minutes after this program has timed out, or has been killed. Only
     Linux has the option."""
     with suppress(OSError, AttributeError, OverflowError, TypeError):  # also a timeout too large for the option
         stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(1000 * max(LEAST_DELIVERY_S, timeout_s)))

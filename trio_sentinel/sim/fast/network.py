@@ -142,7 +142,7 @@ class Network:
         """Hosts whose processes accept no new connections, because too many wait. New packets are dropped."""
         self.late: dict[type, int] = {}
         """The next command of each kind takes this many ms longer, as do those behind it. So it can arrive long after
-        its sender has given up. The real runtime limits that, but no guarantee may depend on it."""
+        its sender has timed out. The real runtime limits that, but no guarantee may depend on it."""
         self._orphans: list[Connection] = []
         """Closed at their owner with commands in flight. The other end does not know that yet."""
         self.refusals: dict[tuple[str, Address], Refusals] = {}
