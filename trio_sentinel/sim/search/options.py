@@ -100,6 +100,7 @@ LATER_FAULTS = {
     "reboot": 0.0,
     "power failure": 0.0,
     "late command": 0.0,
+    "older files": 0.0,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
