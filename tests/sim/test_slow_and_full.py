@@ -377,7 +377,7 @@ def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> No
     assert found.diagnosis.cause.code == "awaits-data"
     assert 3 <= float(found.diagnosis.cause.fields["left"].split()[0]) <= 4.5
     assert not found.diagnosis.needs_operator
-    assert "rescue" not in repr(found)
+    assert "rescue" not in repr(found).replace("rescued=None", "")
     assert until_writable(made, 60) < 6
 
 
@@ -388,4 +388,4 @@ def test_a_wait_for_a_loading_server_has_its_estimate() -> None:
     made.advance(DOWN_AFTER_S + 10)
     found = report(made, "s2")
     assert found.diagnosis.step.endswith("(loading needs about 44 s more)")
-    assert "rescue" not in repr(found)
+    assert "rescue" not in repr(found).replace("rescued=None", "")
