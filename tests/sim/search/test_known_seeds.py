@@ -8,13 +8,11 @@ from trio_sentinel.sim.search.runs import run_options
 
 UNREPAIRED = {
     ("servers", 8500593): "a replica whose leader died after promoting it frees its backlog unseen, and is foreign",
-    ("durable", 8500196): "without serve, the master's older file beats replicas that have caught up unseen",
     ("durable", 8500247): "restarted sentinels cannot place an old master that has freed its backlog unseen",
     ("durable", 8500668): "a master that has freed its backlog saves a dump without a position",
     ("servers", 9200656): "a replica that restarted as a master frees its backlog, restarts again, and is foreign",
     ("durable", 9200836): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
     ("durable", 9201054): "a master promoted from a dump has no backlog yet, and saves a dump without a position",
-    ("durable", 9200608): "a master changes its replication ID unseen, and restarts from a dump",
     ("durable", 9201326): "a master changes its replication ID unseen, and restarts from a dump",
     ("mixed", 9200467): "a restarted old master is foreign if a replica that all have forgotten follows it",
     ("mixed", 9201409): "sentinels told to monitor a replica that has replicas take it for a migration",
@@ -22,7 +20,6 @@ UNREPAIRED = {
     ("serve", 9200055): "serve awaits a stale replica, and forces no failover while another is empty",
     ("serve", 9201805): "a replica whose leader died after promoting it frees its backlog unseen, and is foreign",
     ("serve", 9201236): "all servers are empty, and serve awaits one that is down because it cannot know that",
-    ("serve", 9201638): "a late report on a clean restart names no replication ID, and so seems to cover a failover",
     ("init", 9800169): "a sentinel that learns of a missed failover marks an answering replica as down for 1 ms",
 }
 

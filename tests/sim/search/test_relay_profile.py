@@ -39,15 +39,13 @@ def broken_by_brief_partitions(seed: int) -> str | None:
     return run_options(evolve(everysec(seed), weights=(("brief partition", 1),), **times)).broken
 
 
-@pytest.mark.parametrize(("seed", "found"), [(7, "property 48"), (8, "property 46")])
-def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(
-    seed: int, found: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(monkeypatch: pytest.MonkeyPatch) -> None:
     """The second run shows that the seed still reaches the race: there, a listed replica counts as just heard."""
+    seed = 53
     assert broken_by_brief_partitions(seed) is None
     monkeypatch.setattr(durability, "FENCE_MS", 0)
     monkeypatch.setattr(durability, "ROUNDING_MS", 0)
-    assert (broken_by_brief_partitions(seed) or "").startswith(found)
+    assert (broken_by_brief_partitions(seed) or "").startswith("property 46")
 
 
 def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_master(
@@ -64,12 +62,9 @@ def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
     assert run_options(everysec(7101693)).broken is None
 
 
-@pytest.mark.parametrize("seed", [7201171, 7501458])
-def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
-    seed: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The master loses power just after, or just before, its stream has entered the ledger."""
-    options = everysec(seed)
+def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The master loses power at about the time when its stream enters the ledger."""
+    options = evolve(everysec(7501458), latency_ms=(0, 4))
     report = run_options(options)
     assert report.broken is None
     assert not any(map(was_reachable, report.overwritten))

@@ -217,6 +217,7 @@ def both_replicas_were_promoted_by_hand():
     for server in servers(made)[1:]:
         server.follow(None)
         server.propagate(100)
+        server.limits.syncs += 1  # without a replica, it could have confirmed nothing
     made.advance(5)
     return made
 
@@ -235,7 +236,9 @@ def every_replica_has_priority_zero():
 
 @situation(
     Code.UNSETTLED,
-    Note.COUNTS_AS_DOWN.text.format(text="master: The master has restarted, or a failover has left servers detached"),
+    Note.COUNTS_AS_DOWN.text.format(
+        text="master: The master has restarted, no replica can connect to it, or a failover has left servers detached"
+    ),
 )
 def the_master_restarts_while_two_sentinels_are_down():
     made = after_death(0, wait_s=0)

@@ -18,6 +18,8 @@ HIDDEN = (("master hidden from sentinels", 1),)
 RACES = (*DURABLE, ("write_ms", 20), ("latency_ms", (0, 120)), ("pause_ms", 4000))
 RELAYED = (*DURABLE, ("relayed", True), ("host_after_ms", 500), ("waits_for_fence", False))
 AWAY = (("confirming replica away", 1),)
+SURVIVORS = (*DURABLE, ("replicas", 4), ("pause_ms", 15_000))
+"""A wrongly promoted server needs a replica. Without one, the next election replaces it, and nothing is lost."""
 RESTARTS = (("master restarts with older data", 4), ("older file", 3), ("preferred replica lags", 4))
 
 
@@ -105,7 +107,7 @@ def _one_miss(patch: Patch) -> None:
 
 DEFECTS: dict[str, Defect] = {
     "durable: servers are not detached": Defect(_no_detaching, ("46", "47"), HIDDEN, RACES),
-    "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), AWAY, DURABLE),
+    "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), AWAY, SURVIVORS),
     "durable: priority comes first": Defect(_priority_first, ("46",), LAGS, DURABLE),
     "durable: a restarted server counts": Defect(_restarts_count, ("46",), (*LAGS, *RESTARTS), DURABLE),
     "durable: no wait for the fence": Defect(_no_wait, ("47",), PARTITIONS, DURABLE),
@@ -119,7 +121,5 @@ DEFECTS: dict[str, Defect] = {
     "relay: one miss is enough": Defect(_one_miss, ("49",), PARTITIONS, RELAYED),
     "durable: no fence": Defect(_no_fence, ("47",), PARTITIONS, DURABLE),
     "durable: the master restarts as one": Defect(_restarts_as_master, ("46", "47"), RESTARTS, DURABLE),
-    "durable: a replica is forgotten too soon": Defect(
-        _forgotten_at_once, ("46", "47"), AWAY, (*DURABLE, ("replicas", 3))
-    ),
+    "durable: a replica is forgotten too soon": Defect(_forgotten_at_once, ("46", "47"), AWAY, SURVIVORS),
 }
