@@ -6,12 +6,13 @@ from tests.sim.test_durable import cut, deployment, override, servers
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.observe.probes import new_connections
 from trio_sentinel.model.records.override_kinds import Pause
+from trio_sentinel.model.servers.durable import lockout
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("obstacle", [None, "pause", "changed password"])
 def test_it_reconnects_when_the_replicas_cannot(obstacle, monkeypatch):
-    monkeypatch.setattr(new_connections, "_fails_to_connect", lambda *_: False)  # until the call below
+    monkeypatch.setattr(lockout, "fails_to_connect", lambda *_: False)  # until the call below
     made = deployment()
     first, *replicas = servers(made)
     if obstacle == "pause":
