@@ -95,7 +95,7 @@ def test_a_server_that_cannot_start_says_why_and_its_status_is_passed_on(lab: La
     servers, sentinels = prepared(
         lab, Kind.OURS, "maxmemory no-such-size"
     )  # Redis 8 reports an unknown name in its log
-    lab.start(sentinels[0])
+    lab.start(*sentinels[:2])
     servers[0].spawn()
     assert servers[0].wait_exit() == 1
     assert "no-such-size" in servers[0].output()
@@ -129,7 +129,7 @@ def test_while_failovers_are_paused_a_restarted_master_keeps_its_role(lab: Lab) 
 
 def test_a_second_one_does_not_replace_a_master_that_runs(lab: Lab) -> None:
     servers, sentinels = prepared(lab, Kind.OURS)
-    lab.start(sentinels[0])
+    lab.start(*sentinels[:2])
     for server in servers:
         server.spawn()
     lab.wait_until(lambda: len(sentinels[0].replicas()) == 2, "there are replicas")

@@ -53,7 +53,9 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
 
     absent_master = Monitor(lab.ports.claim(), down_after_ms=60_000)
     server.follow([lab.sentinel(Kind.OURS, absent_master).port])
-    title = re.escape(f"{{title}} mine {note} since={position.since_s},") + r"noted=[0-9]+ replicated-bytes=\d+"
+    title = (
+        re.escape(f"{{title}} mine {note} since={position.since_s},") + r"noted=\d+ replicated-bytes=\d+ provenance=\S+"
+    )
     assert re.fullmatch(title, title_after_restart(lab, server))
     assert re.fullmatch(title, title_after_restart(lab, server)), "the saved note is replaced"
 
