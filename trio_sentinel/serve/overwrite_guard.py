@@ -232,15 +232,27 @@ class OverwriteGuard:
             await self._pins.release()
         elif replid in report.replids:  # it has that master's stream already
             await self._pins.keep()
-        elif await _detach(session):
-            self._log(Level.WARNING, _why_detached(source.address, found))
         else:
-            source.is_allowed = await _is_empty(session)
+            await self._refuse(session, source, report, found)
         has_copied = info.get("master_link_status") == "up" and report.replids[:1] == (replid,)
         source.is_allowed &= found is not None and not has_copied
         if has_copied:
             return provenance.linked(claim, report.provenance)
         return claim if found else provenance.attached(claim, report.provenance)
+
+    async def _refuse(self, session: Session, source: _Source, report: Report, found: Conflict) -> None:
+        """Detach the server, unless it has nothing to lose. It can finish a copy between any two commands, so only a
+        look after the last one shows whose data it has. A server that is loading rejects the command, and is looked
+        at again after the next probe."""
+        mark = detach_address.UNASSIGNED
+        is_empty = await _is_empty(session)
+        is_detached = not (is_empty or isinstance(await session.ask("REPLICAOF", mark.host, str(mark.port)), ErrorText))
+        if (after := await session.info("replication")) is not None and after.get("master_replid") in report.replids:
+            await self._pins.keep()
+        elif is_detached:
+            self._log(Level.WARNING, _why_detached(source.address, found))
+        else:
+            source.is_allowed = is_empty and after is not None
 
     async def _publish(self, server: OwnServer, session: Session, claim: Claim) -> None:
         """The title comes first. Without it no replica takes this provenance, so the record must not insist on it."""
@@ -263,14 +275,6 @@ class OverwriteGuard:
                 await trio.to_thread.run_sync(control_files.save_provenance, self._conf, claim.stored)
             except OSError as error:
                 self._log(Level.WARNING, f"Cannot record where the server's data comes from: {error}")
-
-
-async def _detach(session: Session) -> bool:
-    """Returns whether it was needed, and has worked. A server that is loading rejects it until the next probe."""
-    mark = detach_address.UNASSIGNED
-    if await _is_empty(session):
-        return False
-    return not isinstance(await session.ask("REPLICAOF", mark.host, str(mark.port)), ErrorText)
 
 
 async def _is_empty(session: Session) -> bool:

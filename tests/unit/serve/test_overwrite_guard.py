@@ -9,7 +9,7 @@ import pytest
 import trio
 from attrs import evolve
 
-from tests.unit.serve.deployment import ACCESS, Deployment
+from tests.unit.serve.deployment import ACCESS, Deployment, Server
 from tests.unit.serve.fakes import OTHER
 from tests.unit.serve.test_aof_tail import WRITE, files
 from trio_sentinel.model.records.provenance import UNRECORDED, Provenance, ProvenanceNote
@@ -143,6 +143,29 @@ async def test_a_replica_that_wins_the_race_leaves_its_files(site: Site, has_cra
         detach_address.UNASSIGNED
     )
     assert site.kept == [WRITE] and "Its previous files are in" in site.deployment.log[0]
+
+
+@pytest.mark.parametrize("is_master_empty", [False, True])
+async def test_a_replica_that_wins_the_race_during_the_check_leaves_its_files(
+    site: Site, nursery, is_master_empty, monkeypatch, autojump_clock
+) -> None:
+    await site.run(nursery)
+    await site.lose_master()
+    answer = Server.answer
+
+    def copy_first(server: Server, words: list[str]):
+        if server is site.replica and words == ["INFO"]:
+            server.info |= LINKED | {"master_replid": "other"}
+            if is_master_empty:
+                server.info.pop("db0", None)
+        if words == DETACH.split():
+            server.info["master_port"] = "0"
+        return answer(server, words)
+
+    monkeypatch.setattr(Server, "answer", copy_first)
+    site.new_master(REBUILT, "other")
+    await trio.sleep(5)
+    assert site.kept == [WRITE]
 
 
 async def test_an_operator_can_attach_a_detached_server(site: Site, nursery, autojump_clock) -> None:
