@@ -33,9 +33,10 @@ def cluster() -> Iterator[Cluster]:
 @pytest.mark.timeout(900)
 def test_no_write_is_lost_while_all_servers_of_the_chart_are_replaced(cluster: Cluster) -> None:
     # A busy machine must not be taken for a dead master.
-    # After the events the release is uninstalled, and anything that is left behind is a further result.
-    (found,) = cluster.play("update-servers", "--set", "sentinel.downAfterMilliseconds=60000")
-    assert not found["is_wrong"], found
+    results = list(cluster.play("update-servers", "--set", "sentinel.downAfterMilliseconds=60000"))
+    assert [one["name"] for one in results] == ["install", "update-servers", "uninstall"], results
+    assert not any(one["is_wrong"] for one in results), results
+    found = results[1]
     for client in (found["clients"]["service"], found["clients"]["sentinels"]):
         assert client["acknowledged"] > 0
         assert client["lost"] == 0, found
