@@ -128,6 +128,16 @@ def test_the_only_copy_is_kept_until_the_operator_discards_it(durable) -> None:
 
 
 @BOTH_SETUPS
+def test_the_conflict_is_the_cause_that_status_gives_while_the_new_master_is_empty(durable) -> None:
+    site = Site(durable)
+    site.power_off(0, 1, 2)
+    site.boot(0, rebuilt=True)
+    site.boot(1, rebuilt=True, wait_s=30)
+    site.boot(2, wait_s=30)
+    assert report(site, "s3").diagnosis.cause.code == "data-conflict"
+
+
+@BOTH_SETUPS
 def test_a_running_replica_does_not_reconnect_to_a_new_deployment(durable) -> None:
     site = Site(durable)
     site.power_off(0, 1)

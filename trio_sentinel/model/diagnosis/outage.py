@@ -202,6 +202,8 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
         yield diagnosis(cause, _at_sentinel(Step.SET_PASSWORD, s, master))
     if lasting and (cause := problems.get(Code.MAXCLIENTS.code)):  # the master works for the clients that it has
         yield diagnosis(cause, _at_master(Step.FREE_SLOTS, s, master))
+    if lasting and (cause := problems.get(Code.DATA_CONFLICT.code)):  # the master answers, with other data
+        yield from_hint(cause)
     if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
     if master.peers or master.replicas:  # else the master is the only way to discover them
