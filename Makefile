@@ -9,7 +9,8 @@
 #   make figures measure everything in docs/performance.md, and write its tables: as root, on idle cores
 #   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
 #   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
-#   make lab     list the long scenarios with real servers, or run one (ARGS='hosts --seed 7')
+#   make search  random faults on real servers, in search of lost writes: as root (ARGS='--minutes 60 --jobs 4')
+#   make lab     list the long scenarios with real servers, or run one (ARGS='swap --seed 7')
 #   make cluster the same as make lab ARGS='cluster ...': the Helm chart in a real Kubernetes
 #   make tool    list the other tools, such as the fuzzer, or run one (ARGS='fuzz --inputs 1000000')
 #   make lowest  the quick tests with the lowest versions that pyproject.toml allows
@@ -29,7 +30,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test long quick servers check bench figures soak scopes lab cluster tool lowest lock clean
+.PHONY: help demo test long quick servers check bench figures soak scopes search lab cluster tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -69,6 +70,9 @@ figures: $(VENV)/.dev-ready
 
 scopes: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.sim.scopes --jobs $(JOBS) $(ARGS)
+
+search: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.lab search $(ARGS)
 
 lab: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.lab $(ARGS)

@@ -34,6 +34,7 @@ class Scenario(NamedTuple):
 
 
 SCENARIOS = {
+    "search": Scenario("search.run", "as root: random faults and workloads on the files of init, day after day", False),
     "hosts": Scenario("hosts.run", "as root: five minutes of random faults on three hosts, then a verdict"),
     "history": Scenario(
         "history.run",
@@ -68,7 +69,6 @@ SCENARIOS = {
     "relay": Scenario("relay.run", "as root: clients without WAIT behind the relay, in switchovers and on dead hosts"),
     "relay-speed": Scenario("relay.speed", "as root: throughput, latency and memory of the relay"),
     "flushing": Scenario("disks.flushing", "as root: the cost of appendfsync always on slow disks, and in a rewrite"),
-    "power": Scenario("disks.power", "as root: power failures that cut each file at its last fsync lose no write"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
     "confirmed": Scenario("confirmed_writers", "switchovers under nine writers of confirmed_client", False),

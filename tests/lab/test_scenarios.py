@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from tests.lab.__main__ import SCENARIOS, main
-from tests.lab.disks.disk import compiler_missing
 from tests.lab.harness.machines import hosts_missing
 from tests.lab.harness.processes import REPOSITORY, read_text
 from tests.lab.harness.servers import redis7_missing
@@ -97,17 +96,6 @@ def test_sentinel_clients_of_the_durable_set_up_of_init_lose_no_write_and_no_job
     if missing := redis7_missing():
         pytest.skip(missing)
     run("relay --sentinel-clients --times 1 --faults replicas-stall frozen-serve partition")
-
-
-@pytest.mark.real
-@pytest.mark.slow
-@pytest.mark.long
-@pytest.mark.timeout(660)
-def test_no_acknowledged_write_is_lost_when_all_hosts_lose_power(tmp_path: Path) -> None:
-    """Both replicas are rewriting their files after a full resynchronisation, and the master's host returns late."""
-    if missing := redis7_missing() or compiler_missing():
-        pytest.skip(missing)
-    run("power --seed 4 --rounds 1", "--logs", str(tmp_path), story=tmp_path / "4" / "timeline.txt")
 
 
 @pytest.mark.real

@@ -19,7 +19,7 @@ from typing import Any, TypeAlias
 
 import pytest
 
-from tests.lab.disks.disk import compiler_missing
+from tests.lab.harness.disks import compiler_missing
 from tests.lab.harness.processes import LOOPBACK, Node
 from tests.lab.harness.rigs import HOUR_MS, FakeRig, Line, RealLine, RealRig, shape
 from tests.lab.harness.servers import FLAVOURS, Flavour

@@ -27,7 +27,7 @@ from functools import partial
 from http.client import HTTPConnection
 from typing import NamedTuple
 
-from tests.lab.disks.disk import Disk, build_shim, compiler_missing
+from tests.lab.harness.disks import SlowFsync, compiler_missing
 from tests.lab.harness.generated import NAME, RELAY_PORT, TRIO_SENTINEL, Host, Service, open_generated
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.processes import REPOSITORY
@@ -88,9 +88,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 @contextmanager
-def _open(flavour: Flavour, megabytes: int) -> Iterator[tuple[Site, Disk]]:
+def _open(flavour: Flavour, megabytes: int) -> Iterator[tuple[Site, SlowFsync]]:
     (directory := FOLDER / f"{megabytes}-mb").mkdir(parents=True)
-    disk = Disk(directory, build_shim(directory))
+    disk = SlowFsync(directory)
     with open_generated(directory, flavour, f'setup = "durable"\nreadiness_port = {METRICS_PORT}') as deployment:
         load.write_dump(preload(deployment.hosts[0]), megabytes * load.KEYS_PER_MB)
         for host in deployment.hosts:
@@ -124,7 +124,7 @@ def _measure(site: Site, policy: str, keys: int, during: Callable[[], None]) -> 
     return Row(statistics.median(alone_ms), per_second, max(loaded_ms), _epoch(site) - epoch, dropped, errors)
 
 
-def _prediction(host: Host, disk: Disk) -> str:
+def _prediction(host: Host, disk: SlowFsync) -> str:
     words = host.machine.command(*TRIO_SENTINEL, "doctor", str(host.etc / "sentinel.conf"), "--json")
     done = subprocess.run(words, env=os.environ | disk.environment, capture_output=True, text=True, check=False)
     if (found := re.search(r"write takes about (\S+) ms", done.stdout)) is None:

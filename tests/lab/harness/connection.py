@@ -16,7 +16,7 @@ class Conn:
     def __init__(self, port: int, host: str = LOOPBACK, timeout_s: float | None = 2.0) -> None:
         self.sock = socket.create_connection((host, port), timeout_s)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._reader = hiredis.Reader(encoding="utf-8", errors="replace")
+        self._reader = hiredis.Reader(encoding="utf-8", errors="surrogateescape")
 
     def send(self, *words: object) -> None:
         """One command, without waiting."""
@@ -42,5 +42,5 @@ class Conn:
 
 def packed(*words: object) -> bytes:
     """One command in RESP."""
-    parts = [str(word).encode() for word in words]
+    parts = [str(word).encode(errors="surrogateescape") for word in words]
     return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts)

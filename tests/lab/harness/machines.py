@@ -6,6 +6,7 @@ import ctypes
 import os
 import shutil
 import subprocess
+import uuid
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -147,8 +148,40 @@ class Machine:
             Path("/proc/sys/net/ipv4/conf/eth0/arp_notify").write_text("1")
         self._ip("link set eth0 up")
 
+    def connect_to_bridge(self) -> None:
+        """Create its network stack. The MAC address is the same each time, so its neighbours' caches stay right."""
+        number = int(self.namespace.rpartition("-")[2])
+        _ip(f"netns add {self.namespace}")
+        self._ip(f"link add eth0 address 02:00:00:00:01:{number:02x} type veth peer name port{number} netns {bridge()}")
+        _ip(f"-n {bridge()} link set port{number} master bridge up")
+        self._ip("link set lo up")
+
+    def forget_connections(self) -> None:
+        """As in a reboot, once it is unplugged and its processes are dead. The kernel would otherwise go on
+        retransmitting what they had sent."""
+        self._ip("link delete eth0")
+        _ip(f"netns delete {self.namespace}")
+        self.connect_to_bridge()
+
     def _ip(self, words: str) -> None:
         _ip(f"-n {self.namespace} {words}")
+
+
+def bridge() -> str:
+    """The namespace of the switch between the machines of this process."""
+    return f"ts-{os.getpid()}-bridge"
+
+
+@contextmanager
+def dropping(matches: Sequence[str]) -> Iterator[None]:
+    """The switch drops the packets that one of these nftables expressions matches. Such blocks may overlap."""
+    table, nft = f"table bridge t{uuid.uuid4().hex}", ["nsenter", f"--net=/run/netns/{bridge()}", "nft"]
+    rules = "".join(f"{match} drop; " for match in matches)
+    subprocess.run([*nft, f"{table} {{ chain c {{ type filter hook forward priority 0; {rules}}}; }}"], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run([*nft, f"delete {table}"], check=True)
 
 
 def _ip(words: str) -> None:
@@ -163,26 +196,21 @@ def _enter(namespace: int) -> None:
 @contextmanager
 def open_machines(directory: Path, names: Sequence[str]) -> Iterator[list[Machine]]:
     """A machine for each name, at 10.0.0.1, 10.0.0.2 and so on. They and their processes end with the block."""
-    bridge = f"ts-{os.getpid()}-bridge"
     machines = [
         Machine(name, f"ts-{os.getpid()}-{n}", f"10.0.0.{n}", directory / name) for n, name in enumerate(names, 1)
     ]
     try:
-        _ip(f"netns add {bridge}")
-        _ip(f"-n {bridge} link add bridge type bridge")
-        _ip(f"-n {bridge} link set bridge up")
-        for number, machine in enumerate(machines):
+        _ip(f"netns add {bridge()}")
+        _ip(f"-n {bridge()} link add bridge type bridge")
+        _ip(f"-n {bridge()} link set bridge up")
+        for machine in machines:
             machine.directory.mkdir(exist_ok=True)
-            _ip(f"netns add {machine.namespace}")
-            _ip(f"-n {machine.namespace} link add eth0 type veth peer name port{number} netns {bridge}")
-            _ip(f"-n {bridge} link set port{number} master bridge up")
-            _ip(f"-n {machine.namespace} address add {machine.address}/24 dev eth0")
-            _ip(f"-n {machine.namespace} link set eth0 up")
-            _ip(f"-n {machine.namespace} link set lo up")
+            machine.connect_to_bridge()
+            machine.plug_in(machine.address)
         yield machines
     finally:
         for machine in machines:
             for child in machine.children:
                 child.clean_up()
-        for namespace in (bridge, *(machine.namespace for machine in machines)):
+        for namespace in (bridge(), *(machine.namespace for machine in machines)):
             subprocess.run(["ip", "netns", "delete", namespace], capture_output=True, check=False)

@@ -1,0 +1,1 @@
+"""The random search on the real product. ``tests/README.md`` describes it."""

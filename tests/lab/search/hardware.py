@@ -1,0 +1,109 @@
+"""The power, disks and services of the hosts. Steps overlap, so a fault lasts until the last one that holds it ends."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import threading
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from random import Random
+
+from tests.lab.harness.disks import SlowFsync, Volume
+from tests.lab.harness.generated import Host
+
+
+class Hardware:
+    """The server and the sentinel of each host have a volume each, as in the Helm chart."""
+
+    def __init__(self, hosts: Sequence[Host], fsync_ms: Sequence[float]) -> None:
+        self.lock = threading.RLock()
+        """While it is held, all volumes are mounted."""
+        self.volumes: dict[Host, dict[str, Volume]] = {}
+        self.replaced: set[Host] = set()
+        """The hosts that have got an empty disk in this round."""
+        self._outages, self._stops = Counter[Host](), Counter[tuple[Host, str]]()
+        self._fsyncs = {host: SlowFsync(host.machine.directory) for host in hosts}
+        self._delays_ms = {host: [ms] for host, ms in zip(hosts, fsync_ms, strict=True)}
+        for host in hosts:
+            paths = {"server": host.data.parent, "sentinel": host.state}
+            self.volumes[host] = {
+                kind: Volume(path, host.machine.directory / f"{kind}.img") for kind, path in paths.items()
+            }
+            host.install()
+            self.flush(host)
+            self._fsyncs[host].slow_down(*self._delays_ms[host])
+            for service in host.services.values():
+                service.environment |= self._fsyncs[host].environment
+
+    def is_on(self, host: Host) -> bool:
+        return not self._outages[host]
+
+    def power_off(self, hosts: Sequence[Host], tearing: Random | None = None) -> dict[str, tuple[int, int]]:
+        """All at one moment. Each then needs `power_on`. Returns the result of `Volume.recover` for all volumes."""
+        with self.lock:
+            running, cuts = [host for host in hosts if self.is_on(host)], {}
+            self._outages.update(hosts)
+            for service in (one for host in running for one in host.services.values()):
+                service.signal_all(signal.SIGSTOP)
+            for volume in (one for host in running for one in self.volumes[host].values()):
+                volume.lose_power()
+            for host in running:
+                host.power_off()
+            for host in running:
+                host.machine.forget_connections()
+                for volume in self.volumes[host].values():
+                    cuts |= {f"{host.machine.name}/{name}": cut for name, cut in volume.recover(tearing).items()}
+            return cuts
+
+    def power_on(self, host: Host) -> None:
+        with self.lock:
+            self._outages[host] -= 1
+            if self.is_on(host):
+                host.machine.plug_in(host.address)
+            for kind in host.services:
+                self._start(host, kind)
+
+    def flush(self, host: Host) -> None:
+        with self.lock:
+            subprocess.run(["sync", "--file-system", host.data, host.state], check=True)
+
+    def replace_disks(self, host: Host, kinds: Sequence[str]) -> bool:
+        """Of a host that is off. Returns False for the last host that has its data."""
+        with self.lock:
+            if self.replaced | {host} == self.volumes.keys():
+                return False
+            self.replaced.add(host)
+            for kind in kinds:
+                self.volumes[host][kind].replace()
+            host.install()
+            self.flush(host)
+            return True
+
+    @contextmanager
+    def stopped(self, host: Host, kind: str) -> Iterator[None]:
+        """``systemctl stop``, and ``start`` after the block. A second signal would cut the shutdown short."""
+        with self.lock:
+            self._stops[host, kind] += 1
+            is_first = self._stops[host, kind] == 1
+        host.services[kind].end(signal.SIGTERM if is_first else 0)
+        yield
+        with self.lock:
+            self._stops[host, kind] -= 1
+            self._start(host, kind)
+
+    @contextmanager
+    def slow(self, host: Host, fsync_ms: float) -> Iterator[None]:
+        delays_ms = self._delays_ms[host]
+        with self.lock:
+            delays_ms.append(fsync_ms)
+            self._fsyncs[host].slow_down(max(delays_ms))
+        yield
+        with self.lock:
+            delays_ms.remove(fsync_ms)
+            self._fsyncs[host].slow_down(max(delays_ms))
+
+    def _start(self, host: Host, kind: str) -> None:
+        if self.is_on(host) and not self._stops[host, kind]:
+            host.services[kind].start()

@@ -1,0 +1,142 @@
+"""Judges a round by what clients and operators can see. It imports none of the product's rules."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby, pairwise
+from typing import Any
+
+from attrs import define, frozen
+from msgspec import Struct
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.waiting import check
+
+BEGUN, ENDED, PLAIN = "begun", "ended", "plain"
+READS = {
+    "string": ("GET",),
+    "list": ("LRANGE", 0, -1),
+    "set": ("SMEMBERS",),
+    "hash": ("HGETALL",),
+    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "stream": ("XRANGE", "-", "+"),
+    "vectorset": ("VRANGE", "-", "+"),
+    "array": ("ARSCAN", 0, 10_000),
+}
+Dataset = dict[tuple[int, str], Any]
+"""The value and the expiry time of each key, by database and name."""
+
+
+@define
+class Write:
+    """One that was acknowledged."""
+
+    number: int
+    database: int
+    key: str
+    """The hash in which its last command has counted `number`."""
+    server: str | None
+    """None behind a load balancer."""
+    sent_at_s: float
+    replied_at_s: float
+    is_confirmed: bool
+    """By the relay, or by WAIT."""
+
+
+class Finding(Struct, frozen=True):
+    kind: str
+    text: str
+
+
+@frozen(kw_only=True)
+class Evidence:
+    """What was seen in one round, and after it."""
+
+    data: Dataset
+    writes: Sequence[Write] = ()
+    earlier_writes: Sequence[Write] = ()
+    """Those that every server had before the round."""
+    stale_reads: Sequence[int] = ()
+    reports: Sequence[Mapping[str, Any]] = ()
+    """The loss reports that are new or have changed."""
+    is_guaranteed: bool = True
+    """Whether the durable guarantee applies, by the exceptions in docs/durability.md."""
+
+
+def read_dataset(conn: Conn) -> Dataset:
+    """The files of ``init`` do not allow DEBUG DIGEST. Raises OSError or NotYet."""
+
+    def ask(*words: object) -> Any:
+        check(not isinstance(reply := conn.ask(*words), Exception), words)
+        return reply
+
+    data: Dataset = {}
+    for database in (int(line[2:].partition(":")[0]) for line in ask("INFO", "keyspace").split()[2:]):
+        ask("SELECT", database)
+        cursor, keys = ask("SCAN", 0, "COUNT", 10**6)
+        assert cursor == "0"
+        for key in (one for one in keys if not one.startswith("__trio_sentinel__")):
+            name, *words = READS.get(kind := ask("TYPE", key), ("TYPE",))
+            data[database, key] = (_comparable(kind, ask(name, key, *words)), ask("PEXPIRETIME", key))
+    return data
+
+
+def _comparable(kind: str, value: Any) -> Any:
+    if kind == "string" and value is not None:
+        raw = value.encode(errors="surrogateescape")
+        is_counter = raw.startswith(b"HYLL")  # each server caches the count in its header when it is read
+        return hashlib.sha1(raw[16:] if is_counter else raw).hexdigest()
+    if kind == "hash":
+        return dict(zip(value[::2], value[1::2], strict=True))
+    return sorted(value) if kind == "set" else value
+
+
+def differing_keys(one: Dataset, other: Dataset) -> list[tuple[int, str]]:
+    return sorted(key for key in one.keys() | other.keys() if one.get(key) != other.get(key))
+
+
+def missing(writes: Sequence[Write], data: Dataset) -> list[Write]:
+    return [one for one in writes if str(one.number) not in _counts(data, one.database, one.key)]
+
+
+def judge(seen: Evidence) -> Iterator[Finding]:
+    lost = missing(seen.writes, seen.data)
+    confirmed = [one for one in lost if one.is_confirmed]
+    if erased := missing(seen.earlier_writes, seen.data):
+        yield Finding("erased", f"{_listed(erased)} are gone, although every server had them before the round")
+    if confirmed and seen.is_guaranteed:
+        yield Finding("lost", f"{_listed(confirmed)} were confirmed, and are lost")
+    if seen.stale_reads and seen.is_guaranteed:
+        yield Finding("stale-read", f"reads missed the confirmed writes {sorted({*seen.stale_reads})[:5]}")
+    admissions = [one for one in seen.reports if one["verdict"] != "none"]
+    if lost and not admissions:
+        yield Finding("unreported", f"{_listed(lost)} are lost, and no report says that any may be")
+    elif confirmed and all(one["confirmed"] == "kept" for one in admissions):
+        yield Finding("unreported", f"{_listed(confirmed)} are lost, and the reports say that none was confirmed")
+    for database in sorted({database for database, _ in seen.data}):
+        begun, ended, plain = (_counts(seen.data, database, key) for key in (BEGUN, ENDED, PLAIN))
+        if half := sorted(begun.keys() ^ ended.keys()):
+            yield Finding("half-applied", f"only a part of the transactions {half[:5]} is in database {database}")
+        if twice := sorted({number for one in (begun, ended, plain) for number, count in one.items() if count != "1"}):
+            yield Finding("repeated", f"the writes {twice[:5]} were applied more than once")
+
+
+def has_split_brain(writes: Sequence[Write], lost: Sequence[Write]) -> bool:
+    """Whether a server accepted a write after another had taken over: its writes were being lost both before and after
+    one of that other server."""
+    for server, same in groupby(sorted(lost, key=lambda one: (one.server or "", one.number)), lambda one: one.server):
+        others = [one for one in writes if server and one.server not in (server, None)]
+        for before, after in pairwise(same):
+            if any(before.replied_at_s < one.sent_at_s and one.replied_at_s < after.sent_at_s for one in others):
+                return True
+    return False
+
+
+def _counts(data: Dataset, database: int, key: str) -> Mapping[str, str]:
+    return data.get((database, key), ({},))[0]
+
+
+def _listed(writes: Sequence[Write]) -> str:
+    servers = ", ".join(sorted({one.server or "HAProxy" for one in writes}))
+    return f"{len(writes)} writes (from {writes[0].number} to {writes[-1].number}, at {servers})"
