@@ -39,15 +39,18 @@ class Grammar:
     """The commands of some of the data types, and those for any type."""
 
     def __init__(self, commands: list[Command], rng: Random) -> None:
-        types = sorted({one.group for one in commands} - {GENERIC})
+        written, read = ({one.group for one in commands if one.is_write is wanted} for wanted in (True, False))
+        types = sorted(written & read - {GENERIC})
         self.types = rng.sample(types, rng.choice((1, 2, 3, len(types))))
-        self._commands = commands
+        self._commands: dict[tuple[str, bool], list[Command]] = {}
+        for one in commands:
+            self._commands.setdefault((one.group if one.group in types else GENERIC, one.is_write), []).append(one)
 
     def draw(self, rng: Random, *, is_write: bool) -> tuple[str, list[object]]:
         """A command's name, and its words. It may block, so send it in a transaction or a script."""
         data_type = rng.choice(self.types)
         group = GENERIC if rng.random() < 0.1 else data_type
-        command = rng.choice([one for one in self._commands if (one.group, one.is_write) == (group, is_write)])
+        command = rng.choice(self._commands[group, is_write])
         return command.name, [*command.name.split("|"), *_words(command.arguments, data_type, rng)]
 
 

@@ -1,0 +1,52 @@
+"""The oracle objects to each kind of harm, and to nothing else."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.lab.search.oracle import BEGUN, ENDED, Evidence, Write, differing_keys, has_split_brain, judge
+
+ADMITS, DENIES = {"verdict": "unknown", "confirmed": "unknown"}, {"verdict": "none", "confirmed": "kept"}
+ONLY_UNCONFIRMED = {"verdict": "lost", "confirmed": "kept"}
+
+
+def write(number: int, server: str = "a", *, confirmed: bool = True) -> Write:
+    return Write(number, 0, ENDED, server, number, number + 0.5, confirmed)
+
+
+def data(begun: str = "1", ended: str | None = None) -> dict:
+    """Each digit is one application of the write with that number."""
+    hashes = {BEGUN: begun, ENDED: begun if ended is None else ended}
+    return {(0, key): ({one: str(digits.count(one)) for one in digits}, -1) for key, digits in hashes.items()}
+
+
+@pytest.mark.parametrize(
+    ("seen", "kinds"),
+    [
+        (Evidence(data=data("123"), writes=[write(2)], earlier_writes=[write(1)]), []),
+        (Evidence(data=data(), writes=[write(2)], reports=[ADMITS]), ["lost"]),
+        (Evidence(data={}, writes=[write(2)]), ["lost", "unreported"]),
+        (Evidence(data=data(), writes=[write(2)], reports=[ADMITS], is_guaranteed=False), []),
+        (Evidence(data=data(), writes=[write(2)], reports=[ONLY_UNCONFIRMED], is_guaranteed=False), ["unreported"]),
+        (Evidence(data=data(), writes=[write(2, confirmed=False)], reports=[ONLY_UNCONFIRMED]), []),
+        (Evidence(data=data(), writes=[write(2, confirmed=False)], reports=[DENIES]), ["unreported"]),
+        (Evidence(data=data(), earlier_writes=[write(2)], reports=[ADMITS], is_guaranteed=False), ["erased"]),
+        (Evidence(data=data(), stale_reads=[1]), ["stale-read"]),
+        (Evidence(data=data("12", "1")), ["half-applied"]),
+        (Evidence(data=data("11")), ["repeated"]),
+    ],
+)
+def test_the_findings_of_a_round(seen: Evidence, kinds: list[str]) -> None:
+    assert [one.kind for one in judge(seen)] == kinds
+
+
+def test_servers_differ_by_a_value_an_expiry_time_or_a_key() -> None:
+    one = {(0, "same"): ("x", -1), (0, "time"): ("x", 5), (0, "value"): ("x", -1)}
+    other = one | {(0, "time"): ("x", 6), (0, "value"): ("y", -1), (1, "same"): ("x", -1)}
+    assert differing_keys(one, other) == [(0, "time"), (0, "value"), (1, "same")]
+
+
+@pytest.mark.parametrize(("servers", "expected"), [("aab", False), ("aba", True)])
+def test_a_split_brain_needs_a_write_between_two_of_another_master(servers: str, expected: bool) -> None:
+    writes = [write(number, server) for number, server in enumerate(servers)]
+    assert has_split_brain(writes, [one for one in writes if one.server == "a"]) is expected
