@@ -11,7 +11,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from random import Random
@@ -50,6 +50,7 @@ class Clients:
         self._has_relay = day.setup == "durable"
         self._numbers, self._ending = itertools.count(), threading.Event()
         self._last_confirmed: Write | None = None
+        self._tasks: list[Future[None]] = []
         self._busy: list[threading.Lock] = []
 
     @contextmanager
@@ -60,12 +61,17 @@ class Clients:
         clients += [(lambda rng: (rng.choice(hosts).address, WRITE_PORT), self._use_master)] * self._day.haproxy
         clients += [(lambda _, host=host: (host.address, SERVER_PORT), self._use_server) for host in hosts]
         with ThreadPoolExecutor(len(clients)) as pool:
-            tasks = [pool.submit(self._run, Random(f"{self._day.seed}/{n}"), *one) for n, one in enumerate(clients)]
+            for number, (find, act) in enumerate(clients):
+                self._tasks.append(pool.submit(self._run, Random(f"{self._day.seed}/{number}"), find, act))
             try:
                 yield
             finally:
                 self._ending.set()
-        for task in tasks:
+        self.raise_errors()
+
+    def raise_errors(self) -> None:
+        """A client that has crashed must not be taken for an outage."""
+        for task in filter(Future.done, self._tasks):
             task.result()
 
     def rest(self) -> None:
@@ -155,7 +161,9 @@ class Clients:
 
 
 def _send(conn: Conn, database: int, *commands: Any) -> Any:
-    """In one pipeline. Returns the last reply."""
-    conn.sock.sendall(b"".join(packed(*words) for words in (("SELECT", database), *commands)))
-    selected, *replies = [conn.read() for _ in range(1 + len(commands))]
+    """In one pipeline. Returns the last reply. Redis 8 replies twice to some wrong arguments, as the PING reveals."""
+    conn.sock.sendall(b"".join(packed(*words) for words in (("SELECT", database), *commands, ("PING",))))
+    selected, *replies, pong = [conn.read() for _ in range(2 + len(commands))]
+    if pong != "PONG":
+        raise ConnectionError(pong)
     return replies[-1] if selected == "OK" else selected

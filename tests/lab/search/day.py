@@ -118,6 +118,7 @@ class Player:
 
     def _watch_status(self) -> None:
         """``status`` must not say ok in the middle of an outage."""
+        self.clients.raise_errors()
         now_s, served_at_s = time.monotonic(), self.clients.served_at_s
         if self.clients.load != "busy" or now_s - served_at_s < NOTICE_S:
             self.status_ok_at_s = None

@@ -17,7 +17,7 @@ SETUPS, SERVERS = get_args(Setup), get_args(Server)
 
 FAULTS = {
     "power-failure": 10,
-    "replace-disks": 5,
+    "replace-disks": 7,
     "partition": 8,
     "drop-packets": 4,
     "kill": 5,
@@ -116,7 +116,7 @@ def draw(seed: int, rounds: int, *, hosts: int | None = None) -> Day:
         seed=seed,
         setup=rng.choice(("durable", "durable", "available")),
         server=rng.choice(SERVERS),
-        fsync_ms=[rng.choice((0, 2, 10, 40)) for _ in range(count)],
+        fsync_ms=[rng.choice((0, 5, 20, 50)) for _ in range(count)],
         ballast_mb=rng.choice((0, 0, 2, 16)),
         haproxy=rng.random() < 0.2,
         rounds=[*(_round(rng, weights, count) for _ in range(rounds - 1)), Round(load="busy", steps=[last])],
@@ -124,7 +124,7 @@ def draw(seed: int, rounds: int, *, hosts: int | None = None) -> Day:
 
 
 def _round(rng: Random, weights: dict[str, float], count: int) -> Round:
-    kinds = rng.choices([*weights], [*weights.values()], k=rng.choice((1, 2, 2, 3, 3, 4, 5)))
+    kinds = rng.choices([*weights], [*weights.values()], k=rng.choice((1, 2, 2, 3, 3, 4, 5, 6)))
     first, *others = steps = [_step(rng, kind, count) for kind in kinds]
     first.delay_s = round(rng.uniform(0.5, 4), 3)
     for step in others:
@@ -137,7 +137,8 @@ def _round(rng: Random, weights: dict[str, float], count: int) -> Round:
 
 
 def _step(rng: Random, kind: str, count: int) -> Step:
-    hosts = rng.sample(range(count), rng.choice((1, 1, 1, rng.randint(2, count - 1), count)))
+    usual = count if kind in ("power-failure", "replace-disks") else 1  # hosts tend to share their power supply
+    hosts = rng.sample(range(count), rng.choice((1, usual, usual, rng.randint(2, count - 1), rng.choice((1, count)))))
     if 0 not in hosts and rng.random() < 0.3:
         hosts[0] = 0
     seconds = [round(rng.uniform(*rng.choice(((0, 3), (3, 15), (3, 15), (15, 35)))), 2) for _ in hosts]
