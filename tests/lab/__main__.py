@@ -35,12 +35,6 @@ class Scenario(NamedTuple):
 
 SCENARIOS = {
     "search": Scenario("search.run", "as root: random faults and workloads on the files of init, day after day", False),
-    "hosts": Scenario("hosts.run", "as root: five minutes of random faults on three hosts, then a verdict"),
-    "history": Scenario(
-        "history.run",
-        "as root: lost writes and split brain in durable mode, by default and with stock",
-        one_flavour=False,
-    ),
     "situations": Scenario(
         "situations.run", "as root: what operators read on three hosts, from a partition to a full disk"
     ),

@@ -11,17 +11,17 @@ import pytest
 
 from tests.lab.__main__ import SCENARIOS, main
 from tests.lab.harness.machines import hosts_missing
-from tests.lab.harness.processes import REPOSITORY, read_text
+from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import redis7_missing
 
 
-def run(words: str, *more: str, limit_s: float = 600, story: Path | None = None) -> None:
-    """Run a scenario, which must find nothing wrong. `story` is a file to show if it does."""
+def run(words: str, *more: str, limit_s: float = 600) -> None:
+    """Run a scenario, which must find nothing wrong."""
     if missing := hosts_missing():
         pytest.skip(missing)
     command = [sys.executable, "-m", "tests.lab", *words.split(), *more]
     done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, timeout=limit_s, check=False)
-    assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{read_text(story) if story else ''}"
+    assert done.returncode == 0, f"{done.stdout}{done.stderr}"
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
@@ -29,28 +29,6 @@ def test_each_scenario_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
     with pytest.raises(SystemExit, match="0"):
         main([name, "--help"])
     assert f"tests.lab {name}" in capsys.readouterr().out
-
-
-@pytest.mark.real
-@pytest.mark.slow
-@pytest.mark.long
-def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(tmp_path: Path) -> None:
-    """The first host is lost for a moment, two operators request a failover, and the master restarts with an old file.
-    The copy delay gives a busy machine more time to promote a replica before that copies the old data.
-    A periodic save could come just before the restart, and a master that lacks so little stays (docs/data.md)."""
-    story = tmp_path / "timeline.txt"
-    words = "hosts --seed 204526 --seconds 14 --patient --copy-delay 15 --old-files --settle 200"
-    run(words, "--timeline", str(story), limit_s=280, story=story)
-
-
-@pytest.mark.real
-@pytest.mark.slow
-@pytest.mark.long
-def test_durable_mode_loses_no_confirmed_write_and_has_one_writable_master(tmp_path: Path) -> None:
-    """The master is partitioned while the only replica with the latest writes is frozen. Its successor restarts without
-    data. With ``--sides default``, the same faults cause data loss and a split brain."""
-    words = "history --seed 3 --setups 3-valkey --sides durable --faults holders-away restart-empty --rounds 2"
-    run(words, "--patient", "--logs", str(tmp_path), story=tmp_path / "durable-3-valkey-3" / "timeline.txt")
 
 
 @pytest.mark.real

@@ -1,4 +1,4 @@
-"""Durable mode with real servers. ``make lab ARGS=history`` has partitions and random faults."""
+"""Durable mode with real servers. ``make search`` has partitions and random faults."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Slow disks and power failures under the durable set-up of ``init``."""
+"""Slow disks under the durable set-up of ``init``."""

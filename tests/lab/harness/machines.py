@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -165,6 +165,22 @@ class Machine:
 
     def _ip(self, words: str) -> None:
         _ip(f"-n {self.namespace} {words}")
+
+
+def cut_links(side: Sequence[Machine], machines: Iterable[Machine]) -> None:
+    """Partition `side` from the rest of `machines`, in both directions."""
+    for source, target in _links(side, machines):
+        source.block(target)
+
+
+def restore_links(side: Sequence[Machine], machines: Iterable[Machine]) -> None:
+    for source, target in _links(side, machines):
+        source.unblock(target)
+
+
+def _links(side: Sequence[Machine], machines: Iterable[Machine]) -> list[tuple[Machine, Machine]]:
+    others = [one for one in machines if one not in side]
+    return [link for one in side for other in others for link in ((one, other), (other, one))]
 
 
 def bridge() -> str:

@@ -14,15 +14,19 @@ from collections.abc import Callable
 
 from attrs import define, field
 
-from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab, open_lab
+from tests.lab.harness.drop_in import (
+    SYNC_AT_ONCE,
+    add_servers,
+    start_sentinels,
+)
+from tests.lab.harness.lab import MASTER, Flavour, Lab, open_lab
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.servers import redis7_missing
 from tests.lab.harness.waiting import Wrong, wait_until
 from tests.lab.harness.writer import Client, Writer
-from tests.lab.hosts.claims import NO_LOSS
-from tests.lab.hosts.site import start_site
 
 LIMIT_S = 120.0
+NO_LOSS = "no acknowledged write was lost"
 
 
 @define
@@ -153,8 +157,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(lab: Lab, steps: Callable[[Upgrade], Machine]) -> None:
-    site = start_site(lab, Flavour.REDIS70, 0, [Kind.OURS] * 3, ["down-after-milliseconds 10000"])
-    machines = list(site.machines.values())
+    machines = lab.add_machines("abc")
+    lab.start(*add_servers(machines, Flavour.REDIS70, "save 10 1", SYNC_AT_ONCE))
+    start_sentinels(machines, machines[0].address, down_after_ms=10_000)
     clients = [Client([(one.address, SENTINEL_PORT)], 0.02, timeout_s=15.0, machine=one) for one in machines]
     it = Upgrade(machines, Writer(clients=clients))
     with it.writer:

@@ -30,11 +30,11 @@ def nothing(scene: Scene) -> None:
 
 
 def line_of_master_cut(scene: Scene) -> None:
-    scene.site.cut(("a", "b"))
+    scene.cut("a", "b")
 
 
 def line_of_replicas_cut(scene: Scene) -> None:
-    scene.site.cut(("b", "c"))
+    scene.cut("b", "c")
 
 
 def one_direction_cut(scene: Scene) -> None:
@@ -42,15 +42,16 @@ def one_direction_cut(scene: Scene) -> None:
 
 
 def master_cut_off(scene: Scene) -> None:
-    scene.site.cut(*scene.site.around("a"))
+    scene.cut("a")
 
 
 def replica_cut_off(scene: Scene) -> None:
-    scene.site.cut(*scene.site.around("c"))
+    scene.cut("c")
 
 
 def all_cut_off(scene: Scene) -> None:
-    scene.site.cut(("a", "b"), ("a", "c"), ("b", "c"))
+    scene.cut("a")
+    scene.cut("b", "c")
 
 
 def replica_refuses_strangers(scene: Scene) -> None:
@@ -63,10 +64,11 @@ def replica_refuses_strangers(scene: Scene) -> None:
 
 def host_lost(scene: Scene, *names: str) -> None:
     """No power: nobody hears of the end of its processes."""
-    lines = {line for name in names for line in scene.site.around(name)}
-    scene.site.cut(*lines)
     for name in names:
-        scene.site.kill(scene[name].server, scene[name].sentinel)
+        scene.cut(name)
+    for name in names:
+        scene[name].server.kill()
+        scene[name].sentinel.kill()
 
 
 def host_of_master_lost(scene: Scene) -> None:
@@ -86,35 +88,39 @@ def master_and_another_host_lost(scene: Scene) -> None:
 
 
 def master_killed(scene: Scene) -> None:
-    scene.site.kill(scene["a"].server)
+    scene["a"].server.kill()
 
 
 def master_frozen(scene: Scene) -> None:
-    scene.site.freeze(scene["a"].server)
+    scene["a"].server.stop()
 
 
 def replica_frozen(scene: Scene) -> None:
-    scene.site.freeze(scene["c"].server)
+    scene["c"].server.stop()
 
 
 def replicas_killed(scene: Scene) -> None:
-    scene.site.kill(scene["b"].server, scene["c"].server)
+    scene["b"].server.kill()
+    scene["c"].server.kill()
 
 
 def sentinel_killed(scene: Scene) -> None:
-    scene.site.kill(scene["c"].sentinel)
+    scene["c"].sentinel.kill()
 
 
 def sentinel_frozen(scene: Scene) -> None:
-    scene.site.freeze(scene["c"].sentinel)
+    scene["c"].sentinel.stop()
 
 
 def two_sentinels_killed(scene: Scene) -> None:
-    scene.site.kill(scene["b"].sentinel, scene["c"].sentinel)
+    scene["b"].sentinel.kill()
+    scene["c"].sentinel.kill()
 
 
 def master_and_two_sentinels_killed(scene: Scene) -> None:
-    scene.site.kill(scene["a"].server, scene["a"].sentinel, scene["b"].sentinel)
+    scene["a"].server.kill()
+    scene["a"].sentinel.kill()
+    scene["b"].sentinel.kill()
 
 
 def master_killed_and_none_may_follow(scene: Scene) -> None:
@@ -126,7 +132,7 @@ def master_killed_and_none_may_follow(scene: Scene) -> None:
             return "0 of 2 replicas could be promoted" in scene.ask(name, "explain", MASTER, "--only").words
 
         scene.until(knows, f"{name} knows the new priorities")
-    scene.site.kill(scene["a"].server)
+    scene["a"].server.kill()
 
 
 def master_loads(scene: Scene) -> None:
@@ -153,8 +159,8 @@ def load_slowly(scene: Scene, name: str) -> None:
     scene.until(lambda: scene.order(name, "DBSIZE") == 60_000, "it has all keys")
     scene.until(lambda: scene.order(name, "SAVE") is not None, "it has saved")  # another one may run
     server = scene[name].server
-    scene.site.kill(server)
-    scene.site.start(server, "--key-load-delay", "2000", "--loading-process-events-interval-bytes", "1024")
+    server.kill()
+    server.spawn("--key-load-delay", "2000", "--loading-process-events-interval-bytes", "1024")
 
 
 # ---------------------------------------------------------------- the disk
@@ -328,7 +334,7 @@ def clock_ahead(scene: Scene, ahead_s: int = DAY_S) -> None:
 
 def foreign_server(scene: Scene) -> None:
     """The address of a dead replica has gone to the master of another deployment."""
-    scene.site.kill(scene["c"].server)
+    scene["c"].server.kill()
     time.sleep(3.0)
     home = scene.home / "other"
     home.mkdir()

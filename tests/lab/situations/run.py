@@ -68,7 +68,7 @@ def _settle(scene: Scene, one: Situation, limit_s: float) -> list[str]:
 
 
 def _ask(scene: Scene, one: Situation) -> dict[str, Page]:
-    names = [name for name in scene.site.machines if name not in one.off]
+    names = [name for name in scene.machines if name not in one.off]
     with ThreadPoolExecutor() as threads:
         return dict(zip(names, threads.map(lambda name: scene.ask(name, "status"), names), strict=True))
 
@@ -98,13 +98,13 @@ def _verdict(page: Page) -> tuple[str, int]:
 def _all_pages(scene: Scene, one: Situation) -> str:
     """What the commands say, and the ends of the logs."""
     parts = []
-    hosts = [name for name in scene.site.machines if name not in one.off]
+    hosts = [name for name in scene.machines if name not in one.off]
     for command in ("status",), ("explain", "mymaster"), ("history",), ("doctor",):
         for name in hosts if command == ("status",) else hosts[-1:]:
             words = (*command, str(scene[name].directory / "sentinel.conf")) if command == ("doctor",) else command
             page = scene.ask(name, *words)
             parts.append(f"##### {name}: {' '.join(command)}, exit status {page.status}\n\n{page.text}")
-    for name in scene.site.machines:
+    for name in scene.machines:
         log = (scene[name].directory / "sentinel.log").read_text(errors="replace").splitlines()
         parts.append(f"##### {name}: the end of its log\n\n" + "\n".join(log[-25:]))
     return "\n\n".join(parts) + "\n"

@@ -16,11 +16,15 @@ from pathlib import Path
 import redis
 from attrs import define, field, frozen
 
-from tests.lab.harness.lab import MASTER, Flavour, Kind, open_lab
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
+from tests.lab.harness.drop_in import (
+    SYNC_AT_ONCE,
+    add_servers,
+    start_sentinels,
+)
+from tests.lab.harness.lab import MASTER, Flavour, open_lab
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, cut_links
 from tests.lab.harness.processes import NO_ANSWER, REPOSITORY
 from tests.lab.harness.waiting import wait_until
-from tests.lab.hosts.site import Site, start_site
 
 COLUMNS = 80
 DOWN_AFTER_MS = 2000
@@ -49,7 +53,7 @@ class Page:
 class Scene:
     """What a fault can be made with."""
 
-    site: Site
+    machines: dict[str, Machine]
     home: Path
     kept: list[redis.Redis] = field(factory=list)
     """Connections that are in use."""
@@ -57,7 +61,11 @@ class Scene:
     """Of all that are a `server` or a `sentinel`."""
 
     def __getitem__(self, name: str) -> Machine:
-        return self.site.machines[name]
+        return self.machines[name]
+
+    def cut(self, name: str, others: str = "abc") -> None:
+        """Partition a host from these others."""
+        cut_links([self[name]], [self[other] for other in others])
 
     def ask(self, name: str, *words: str, seconds: float = 30.0) -> Page:
         """Run ``trio-sentinel`` on a host, in a terminal."""
@@ -76,13 +84,13 @@ class Scene:
 
     def everywhere(self, *words: object, what: str = "server") -> None:
         """The same command for all."""
-        for name in self.site.machines:
+        for name in self.machines:
             self.order(name, *words, what=what)
 
     def master(self, name: str = "c") -> str:
         """The host that this sentinel names."""
         address, _ = self.order(name, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER, what="sentinel")
-        return next(one.name for one in self.site.machines.values() if one.address == address)
+        return next(one.name for one in self.machines.values() if one.address == address)
 
     def fail_over(self) -> None:
         """Make another server the master, and wait until all know it."""
@@ -98,12 +106,12 @@ class Scene:
         machine.sentinel.terminate()
         conf = machine.directory / "sentinel.conf"
         conf.write_text(change(conf.read_text()))
-        self.site.start(machine.sentinel, *more)
+        machine.sentinel.spawn(*more)
 
     def is_well(self) -> bool:
         """Whether every sentinel knows all others and both replicas, and all of them answer."""
         with suppress(*NO_ANSWER):
-            for name in self.site.machines:
+            for name in self.machines:
                 client = self.client(name, "sentinel")
                 known = client.execute_command("SENTINEL", "REPLICAS", MASTER)
                 known += client.execute_command("SENTINEL", "SENTINELS", MASTER)
@@ -125,9 +133,11 @@ def open_scene(home: Path, flavour: Flavour) -> Iterator[Scene]:
         disk = home / name
         disk.mkdir(parents=True)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "tmpfs", disk], check=True)
-    settings = [f"down-after-milliseconds {DOWN_AFTER_MS}", "failover-timeout 10000"]
     with open_lab(home) as lab:
-        scene = Scene(start_site(lab, flavour, 0, [Kind.OURS] * 3, settings), home)
+        machines = lab.add_machines("abc")
+        lab.start(*add_servers(machines, flavour, "save 10 1", SYNC_AT_ONCE))
+        start_sentinels(machines, ADDRESS["a"], down_after_ms=DOWN_AFTER_MS, failover_timeout_ms=10_000)
+        scene = Scene({one.name: one for one in machines}, home)
         scene.until(scene.is_well, "the sentinels have found each other")
         yield scene
 

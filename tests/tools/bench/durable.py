@@ -21,11 +21,16 @@ from typing import Final
 
 from attrs import define, evolve
 
-from tests.lab.harness.lab import Flavour, Kind, Lab
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, hosts_missing
+from tests.lab.harness.drop_in import (
+    IN_MEMORY,
+    add_servers,
+    followed_master,
+    start_sentinels,
+)
+from tests.lab.harness.lab import Flavour, Lab
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, cut_links, hosts_missing, restore_links
 from tests.lab.harness.waiting import wait_until
 from tests.lab.harness.writer import Client, Writer
-from tests.lab.hosts.site import Site
 from tests.tools.bench.__main__ import table
 from tests.tools.bench.failovers import Group, Sample, acquainted, group
 from tests.tools.bench.harness import MASTER, Conn, Listener, Side, compile_all, sandbox, sides, turns, wait_for
@@ -37,10 +42,9 @@ DOWN_AFTER_MS: Final = 1000
 
 
 @define
-class Deployment:
-    """Three hosts, and a fourth for the client."""
+class Observer:
+    """Open connections to the sentinels of three hosts, and the machine of the client."""
 
-    site: Site
     outside: Machine
     asks: dict[Machine, Conn]
     listeners: list[Listener]
@@ -54,9 +58,8 @@ class Deployment:
         """Wait until all is well, and a bit longer for each `number`, so that faults hit other phases of the probes."""
 
         def is_well() -> bool:
-            master, *others = {self.named(one) for one in self.asks}
-            following = all(one.server.follows(master.server) for one in self.asks if one is not master)
-            return not others and following and all(acquainted(ask, 2, 2) for ask in self.asks.values())
+            master = followed_master([*self.asks])
+            return all(self.named(one) is master and acquainted(ask, 2, 2) for one, ask in self.asks.items())
 
         for ask in self.asks.values():
             ask.ask("SENTINEL", "SET", MASTER, "down-after-milliseconds", down_after_ms)
@@ -75,27 +78,22 @@ class Deployment:
         return wait_for(written, "a new master accepts a write", pause_s=PERIOD_S)
 
 
-def start(lab: Lab, stack: ExitStack, machines: list[Machine], extras: str) -> Deployment:
+def start(lab: Lab, stack: ExitStack, machines: list[Machine], extras: str) -> Observer:
     """The first of `machines` has the master."""
-    master, asks, listeners = f"{machines[0].address} {SERVER_PORT}", {}, []
-    for machine in machines:
-        follow = [] if machine is machines[0] else [f"replicaof {master}"]
-        lab.start(machine.add_server(Flavour.VALKEY9, 'save ""', "repl-diskless-sync-delay 0", *follow))
-    for machine in machines:
-        (machine.directory / "sentinel.toml").write_text(extras)
-        timeout = f"sentinel failover-timeout {MASTER} 10000"
-        sentinel = machine.add_sentinel(Kind.OURS, f"sentinel monitor {MASTER} {master} 2", timeout)
-        sentinel.environment |= lab.environment
-        sentinel.spawn()
+    lab.start(*add_servers(machines, Flavour.VALKEY9, *IN_MEMORY))
+    start_sentinels(
+        machines, machines[0].address, failover_timeout_ms=10_000, extras=extras, environment=lab.environment
+    )
+    asks, listeners = {}, []
     for machine in machines:
         lab.wait_until(partial(machine.sentinel.ask, "PING"), "the sentinel runs")
         with machine.inside():
             asks[machine] = stack.enter_context(closing(Conn(SENTINEL_PORT)))
             listeners.append(stack.enter_context(closing(Listener(SENTINEL_PORT))))
-    return Deployment(Site({one.name: one for one in machines}), lab.machines[-1], asks, listeners)
+    return Observer(lab.machines[-1], asks, listeners)
 
 
-def crash(them: Deployment, number: int) -> Sample:
+def crash(them: Observer, number: int) -> Sample:
     """The master's process is killed. Detection takes as long in both modes, so the second figure is less noisy."""
     old = them.settle(number)
     since = time.monotonic()
@@ -107,18 +105,17 @@ def crash(them: Deployment, number: int) -> Sample:
     return {"to the first write": 1000 * (written - since), "from the quorum of +sdown": 1000 * (written - downs[1])}
 
 
-def partition(them: Deployment, number: int, down_after_ms: int) -> Sample:
+def partition(them: Observer, number: int, down_after_ms: int) -> Sample:
     """The master's host is partitioned from the other two."""
     old = them.settle(number, down_after_ms)
-    links = them.site.around(old.name)
-    them.site.cut(*links)
+    cut_links([old], them.asks)
     since = time.monotonic()
     written = them.first_write(old)
-    them.site.mend(*links)
+    restore_links([old], them.asks)
     return {"to the first write": 1000 * (written - since)}
 
 
-def switchover(them: Deployment, number: int) -> Sample:
+def switchover(them: Observer, number: int) -> Sample:
     """Under a client that writes every 2 ms."""
     old = them.settle(number)
     client = Client([(one.address, SENTINEL_PORT) for one in them.asks], PERIOD_S, 15.0, them.outside)
@@ -132,7 +129,7 @@ def switchover(them: Deployment, number: int) -> Sample:
     return {"longest time without a write": 1000 * max(writer.gaps(since))}
 
 
-MEASURES: Final[dict[str, tuple[Callable[[Deployment, int], Sample], int]]] = {
+MEASURES: Final[dict[str, tuple[Callable[[Observer, int], Sample], int]]] = {
     "switchover": (switchover, 9),
     "crash": (crash, 9),
     "partition, down-after 1 s": (partial(partition, down_after_ms=1000), 3),
