@@ -14,7 +14,6 @@ import itertools
 import os
 import re
 import shutil
-import ssl
 import statistics
 import subprocess
 import sys
@@ -28,13 +27,23 @@ from http.client import HTTPConnection
 from typing import NamedTuple
 
 from tests.lab.harness.disks import SlowFsync, compiler_missing
-from tests.lab.harness.generated import NAME, RELAY_PORT, TRIO_SENTINEL, Host, Service, open_generated
+from tests.lab.harness.generated import (
+    BUSY,
+    NAME,
+    RELAY_PORT,
+    SETTLE_S,
+    TRIO_SENTINEL,
+    Generated,
+    Host,
+    Service,
+    open_generated,
+)
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import Wrong, wait_until
 from tests.lab.size import load
-from tests.lab.size.site import BUSY, DURABLE, SETTLE_S, Site, preload
+from tests.lab.size.site import CONNECT_S, preload
 from tests.tools.figures.pages import rounded, table
 from trio_sentinel.wire.fields import fields_of
 
@@ -88,27 +97,26 @@ def run(options: argparse.Namespace) -> int:
 
 
 @contextmanager
-def _open(flavour: Flavour, megabytes: int) -> Iterator[tuple[Site, SlowFsync]]:
+def _open(flavour: Flavour, megabytes: int) -> Iterator[tuple[Generated, SlowFsync]]:
     (directory := FOLDER / f"{megabytes}-mb").mkdir(parents=True)
     disk = SlowFsync(directory)
-    with open_generated(directory, flavour, f'setup = "durable"\nreadiness_port = {METRICS_PORT}') as deployment:
-        load.write_dump(preload(deployment.hosts[0]), megabytes * load.KEYS_PER_MB)
-        for host in deployment.hosts:
+    with open_generated(directory, flavour, f'setup = "durable"\nreadiness_port = {METRICS_PORT}') as site:
+        load.write_dump(preload(site.hosts[0]), megabytes * load.KEYS_PER_MB)
+        for host in site.hosts:
             del host.services["haproxy"]
             for service in host.services.values():
                 service.environment |= disk.environment
             host.boot()
-        site = Site(deployment, DURABLE, ssl.create_default_context(cafile=deployment.ca))
         site.wait_settled()
-        deployment.wait_healthy()  # setting the fence disconnects the clients once
+        site.wait_healthy()  # setting the fence disconnects the clients once
         yield site, disk
-    for host in deployment.hosts:
+    for host in site.hosts:
         shutil.rmtree(host.data)
 
 
-def _measure(site: Site, policy: str, keys: int, during: Callable[[], None]) -> Row:
+def _measure(site: Generated, policy: str, keys: int, during: Callable[[], None]) -> Row:
     for host in site.hosts:
-        site.ask(host, SERVER_PORT, "CONFIG", "SET", "appendfsync", policy)
+        site.call(host, SERVER_PORT, "CONFIG", "SET", "appendfsync", policy)
     master, epoch, dropped = site.wait_settled(), _epoch(site), _dropped(site)
     alone_ms, errors_alone = _time_writes(site, master, partial(time.sleep, ALONE_S))
     benchmark, idle = _benchmark(site, master, keys), _sets(site, master)
@@ -132,14 +140,14 @@ def _prediction(host: Host, disk: SlowFsync) -> str:
     return found[1]
 
 
-def _benchmark(site: Site, master: Host, keys: int) -> Service:
+def _benchmark(site: Generated, master: Host, keys: int) -> Service:
     """It exits at an error reply or a closed connection."""
     words = f"-h {master.address} -p {RELAY_PORT} -t set -c {CLIENTS} -n {10**9} -r {keys} -q --tls --user app".split()
-    login = ["--cacert", str(site.deployment.ca), "-a", site.deployment.password("app")]
-    return Service(site.deployment.outside, "benchmark", ["redis-benchmark", *words, *login])
+    login = ["--cacert", str(site.ca), "-a", site.password("app")]
+    return Service(site.outside, "benchmark", ["redis-benchmark", *words, *login])
 
 
-def _time_writes(site: Site, master: Host, during: Callable[[], None]) -> tuple[list[float], int]:
+def _time_writes(site: Generated, master: Host, during: Callable[[], None]) -> tuple[list[float], int]:
     """The milliseconds that each write of one client takes meanwhile, and how many fail."""
     times_ms, over = [], threading.Event()
 
@@ -147,10 +155,7 @@ def _time_writes(site: Site, master: Host, during: Callable[[], None]) -> tuple[
         errors = 0
         while not over.wait(0.05):
             try:
-                with (
-                    site.deployment.outside.inside(),
-                    closing(site.connect((master.address, RELAY_PORT), "app", 60)) as conn,
-                ):
+                with closing(site.connect((master.address, RELAY_PORT), "app", 60, CONNECT_S)) as conn:
                     while not (over.is_set() and times_ms):  # on a slow disk, connecting can take all the time
                         began_s = time.monotonic()
                         errors += conn.ask("SET", "timed", 1) != "OK"
@@ -168,9 +173,9 @@ def _time_writes(site: Site, master: Host, during: Callable[[], None]) -> tuple[
         return times_ms, writing.result()
 
 
-def _rewrite(site: Site) -> None:
+def _rewrite(site: Generated) -> None:
     for host in site.hosts:
-        site.ask(host, SERVER_PORT, "BGREWRITEAOF")
+        site.call(host, SERVER_PORT, "BGREWRITEAOF")
 
     def have_finished() -> bool:
         return all(info[name] == "0" for info in map(site.info, site.hosts) for name in BUSY)
@@ -179,20 +184,20 @@ def _rewrite(site: Site) -> None:
     time.sleep(3)  # deleting the old files can stall the disk too
 
 
-def _sets(site: Site, host: Host) -> int:
-    return sum(map(int, re.findall(r"cmdstat_set:calls=(\d+)", site.ask(host, SERVER_PORT, "INFO", "commandstats"))))
+def _sets(site: Generated, host: Host) -> int:
+    return sum(map(int, re.findall(r"cmdstat_set:calls=(\d+)", site.call(host, SERVER_PORT, "INFO", "commandstats"))))
 
 
-def _epoch(site: Site) -> int:
-    views = (fields_of(site.ask(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME)) for host in site.hosts)
+def _epoch(site: Generated) -> int:
+    views = (fields_of(site.call(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME)) for host in site.hosts)
     return max(int(view["config-epoch"]) for view in views)
 
 
-def _dropped(site: Site) -> int:
+def _dropped(site: Generated) -> int:
     """Connections that the relays have closed with a held reply."""
     count = 0
     for host in site.hosts:
-        with site.deployment.outside.inside(), closing(HTTPConnection(host.address, METRICS_PORT, timeout=60)) as http:
+        with site.outside.inside(), closing(HTTPConnection(host.address, METRICS_PORT, timeout=60)) as http:
             http.request("GET", "/metrics")
             (found,) = re.findall(rb"(?m)^trio_sentinel_relay_unconfirmed_total\S* (\d+)", http.getresponse().read())
         count += int(found)

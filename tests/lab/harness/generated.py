@@ -25,7 +25,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.lab.harness.connection import Conn
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, open_machines
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, cut_links, open_machines, restore_links
 from tests.lab.harness.processes import ANSWER_SECONDS, Address, Child
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import Wrong, check, wait_until
@@ -34,7 +34,7 @@ from trio_sentinel.wire.fields import fields_of, info_fields
 
 NAME = "orders"
 WRITE_PORT, RELAY_PORT, DISCOVERY_PORT = 7379, 9379, 29379
-RESTART_S, STOP_S = 1.0, 180
+RESTART_S, STOP_S, SETTLE_S = 1.0, 180, 600
 BUSY = ("loading", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
 TRIO_SENTINEL = (sys.executable, "-m", "trio_sentinel")
 UNITS = {"sentinel": units.SENTINEL_UNIT, "server": units.SERVER_UNIT, "haproxy": units.HAPROXY_UNIT}
@@ -245,14 +245,10 @@ class Generated:
 
     def partition(self, host: Host) -> None:
         """From the other hosts. `outside` still reaches it."""
-        for other in self.others(host):
-            host.machine.block(other.machine)
-            other.machine.block(host.machine)
+        cut_links([host.machine], (one.machine for one in self.hosts))
 
     def heal(self, host: Host) -> None:
-        for other in self.others(host):
-            host.machine.unblock(other.machine)
-            other.machine.unblock(host.machine)
+        restore_links([host.machine], (one.machine for one in self.hosts))
 
     def others(self, host: Host) -> list[Host]:
         return [one for one in self.hosts if one is not host]
@@ -274,6 +270,10 @@ class Generated:
             seen = (view["ip"], view["flags"], known)
             check(seen == (master.address, "master", len(self.hosts) - 1), f"the sentinel of {host} reports {seen}")
         return master
+
+    def wait_settled(self) -> Host:
+        """Wait for `settled_master`, long enough for gigabytes of data."""
+        return wait_until(self.settled_master, "the deployment has settled", seconds=SETTLE_S, pause=1)
 
     def wait_healthy(self, seconds: float = 120) -> Host:
         """The master's host, once all sentinels know everybody and agree, and all replicas are in sync."""

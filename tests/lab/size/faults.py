@@ -11,18 +11,19 @@ from contextlib import suppress
 
 from attrs import frozen
 
-from tests.lab.harness.generated import NAME, Host
+from tests.lab.harness.generated import NAME, SETTLE_S, Generated, Host
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.waiting import wait_until
 from tests.lab.harness.writer import Writer
-from tests.lab.size.site import SETTLE_S, STOCK, UNSERVED, Site
+from tests.lab.size.site import STOCK, UNSERVED
 
 OFF_S, PARTITION_S, UNSYNCED_S = 2.0, 15.0, 0.5
 
 
 @frozen
 class Scene:
-    site: Site
+    site: Generated
+    setup: str
     master: Host
     writer: Writer
 
@@ -31,18 +32,17 @@ class Scene:
         wait_until(lambda: self.writer.more_than(seen + 50), "writes resume", seconds=SETTLE_S, pause=0.2)
 
     def crash_server(self, host: Host) -> None:
-        if self.site.setup in UNSERVED:
+        if self.setup in UNSERVED:
             host.services["server"].send_signal(signal.SIGKILL)
         else:
             host.crash_server()
 
 
 def switchover(scene: Scene) -> None:
-    deployment = scene.site.deployment
-    if scene.site.setup == STOCK:
-        scene.site.ask(scene.master, SENTINEL_PORT, "SENTINEL", "FAILOVER", NAME)
+    if scene.setup == STOCK:
+        scene.site.call(scene.master, SENTINEL_PORT, "SENTINEL", "FAILOVER", NAME)
     else:
-        wait_until(lambda: deployment.operate("switchover", NAME).returncode == 0, "a switchover", pause=1)
+        wait_until(lambda: scene.site.operate("switchover", NAME).returncode == 0, "a switchover", pause=1)
     wait_until(lambda: scene.site.info(scene.master)["role"] != "master", "the master has moved", seconds=SETTLE_S)
 
 
@@ -58,7 +58,7 @@ def dead_host(scene: Scene) -> None:
 
 
 def dead_host_during_resync(scene: Scene) -> None:
-    replica = scene.site.deployment.others(scene.master)[0]
+    replica = scene.site.others(scene.master)[0]
     syncs = scene.site.info(scene.master)["sync_full"]
     scene.crash_server(replica)
 
@@ -71,9 +71,9 @@ def dead_host_during_resync(scene: Scene) -> None:
 
 
 def partition(scene: Scene) -> None:
-    scene.site.deployment.partition(scene.master)
+    scene.site.partition(scene.master)
     time.sleep(PARTITION_S)
-    scene.site.deployment.heal(scene.master)
+    scene.site.heal(scene.master)
 
 
 def _shut_down(host: Host) -> None:
@@ -84,7 +84,7 @@ def _shut_down(host: Host) -> None:
 
 def rolling_restart(scene: Scene) -> None:
     """The master's host is the first."""
-    for host in (scene.master, *scene.site.deployment.others(scene.master)):
+    for host in (scene.master, *scene.site.others(scene.master)):
         _shut_down(host)
         time.sleep(OFF_S)
         host.boot()
@@ -103,7 +103,7 @@ def reboot(scene: Scene) -> None:
 def power_failure(scene: Scene) -> None:
     hosts = scene.site.hosts
     unflushed = [
-        one for one in hosts if "always" not in scene.site.ask(one, SERVER_PORT, "CONFIG", "GET", "appendfsync")
+        one for one in hosts if "always" not in scene.site.call(one, SERVER_PORT, "CONFIG", "GET", "appendfsync")
     ]
     synced = {file: file.stat().st_size for host in unflushed for file in host.data.glob("appendonlydir/*.incr.aof")}
     time.sleep(UNSYNCED_S)

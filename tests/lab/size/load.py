@@ -11,9 +11,9 @@ from pathlib import Path
 from attrs import define
 
 from tests.lab.harness.connection import Conn
-from tests.lab.harness.generated import NAME, WRITE_PORT
+from tests.lab.harness.generated import NAME, WRITE_PORT, Generated
 from tests.lab.harness.writer import Client
-from tests.lab.size.site import DURABLE, Site
+from tests.lab.size.site import CONNECT_S, DURABLE
 
 VALUE_BYTES = 300
 KEYS_PER_MB = 2700
@@ -46,7 +46,8 @@ class Application(Client):
 
     keys: int
     rate: int
-    site: Site
+    site: Generated
+    setup: str
     sizes: dict[int, int]
     """How many commands each pipeline had."""
     _sent_at: float = 0.0
@@ -64,14 +65,14 @@ class Application(Client):
 
     def _connect(self) -> Conn:
         """It stays with a sentinel until that fails."""
-        if self.site.setup == DURABLE:
-            return self.site.connect(("127.0.0.1", WRITE_PORT), "app", self.timeout_s)
+        if self.setup == DURABLE:
+            return self.site.connect(("127.0.0.1", WRITE_PORT), "app", self.timeout_s, CONNECT_S)
         try:
-            with closing(self.site.connect(self.sentinels[0], "app", SENTINEL_TIMEOUT_S)) as sentinel:
+            with closing(self.site.connect(self.sentinels[0], "app", SENTINEL_TIMEOUT_S, CONNECT_S)) as sentinel:
                 master = sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
             if not isinstance(master, list):
                 raise ConnectionError(f"the sentinel names no master: {master}")
         except OSError:
             self.sentinels = [*self.sentinels[1:], self.sentinels[0]]
             raise
-        return self.site.connect((master[0], int(master[1])), "app", self.timeout_s)
+        return self.site.connect((master[0], int(master[1])), "app", self.timeout_s, CONNECT_S)

@@ -20,13 +20,14 @@ from statistics import median_high
 
 from attrs import Factory, astuple, define, frozen
 
+from tests.lab.harness.generated import Generated
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.writer import Writer
 from tests.lab.size import faults, load
 from tests.lab.size.faults import FAULTS, Scene
-from tests.lab.size.site import AVAILABLE, DURABLE, SETUPS, STOCK, UNSERVED, Site, open_site
+from tests.lab.size.site import AVAILABLE, DURABLE, SETUPS, STOCK, UNSERVED, open_site
 from tests.tools.figures.pages import table
 
 FOLDER = REPOSITORY / "build/size"
@@ -129,15 +130,16 @@ def _result(column: Column, number: int, dump: Path, options: argparse.Namespace
 
 
 def _measure(column: Column, directory: Path, dump: Path, options: argparse.Namespace) -> None:
-    with open_site(directory, options.servers, column.setup, dump) as site:
+    with open_site(directory, options.servers, column.setup, dump) as (site, peaks):
         client = load.Application(
             [(host.address, SENTINEL_PORT) for host in site.hosts],
             load.PERIOD_S,
-            machine=site.deployment.outside,
+            machine=site.outside,
             retry_s=0.02,
             keys=column.megabytes * load.KEYS_PER_MB,
             rate=options.rate,
             site=site,
+            setup=column.setup,
             sizes={},
         )
         used = int(site.info(site.wait_settled())["used_memory"])
@@ -149,8 +151,8 @@ def _measure(column: Column, directory: Path, dump: Path, options: argparse.Name
         writing_s = time.monotonic() - began - sum(one.without_writes_s for one in column.outcomes.values())
         column.sizes = {
             "`used_memory` at the start": used,
-            "peak memory of a host": site.memory,
-            "peak disk of a host": site.disk,
+            "peak memory of a host": peaks.memory,
+            "peak disk of a host": peaks.disk,
         }
         kept = sum(map(client.sizes.get, writer.acknowledged)) - sum(one.lost for one in column.outcomes.values())
         print(f"  {directory.name}: {kept / writing_s:,.0f} writes a second", file=sys.stderr, flush=True)
@@ -158,8 +160,8 @@ def _measure(column: Column, directory: Path, dump: Path, options: argparse.Name
         shutil.rmtree(host.data)
 
 
-def _take(fault: Fault, site: Site, writer: Writer, client: load.Application) -> Outcome:
-    scene = Scene(site, site.wait_settled(), writer)
+def _take(fault: Fault, site: Generated, writer: Writer, client: load.Application) -> Outcome:
+    scene = Scene(site, client.setup, site.wait_settled(), writer)
     time.sleep(3)  # the sentinels need a fresh INFO of each server
     scene.wait_writes()
     first, began = len(writer.writes) - 1, time.monotonic()
@@ -169,7 +171,7 @@ def _take(fault: Fault, site: Site, writer: Writer, client: load.Application) ->
     scene.wait_writes()
     writes = writer.writes[first:]
     reads = (word for one in writes for word in ("GET", "u1", one.number))
-    bits = site.ask(master, SERVER_PORT, "BITFIELD_RO", "written", *reads, user="app")
+    bits = site.call(master, SERVER_PORT, "BITFIELD_RO", "written", *reads, user="app")
     kept_at = [began, *(one.at for one, bit in zip(writes, bits, strict=True) if bit and one.at > began)]
     lost = sum(client.sizes[one.number] for one, bit in zip(writes, bits, strict=True) if not bit)
     return Outcome(downtime_s(kept_at, began), lost, settled_s)
