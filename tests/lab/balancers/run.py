@@ -22,9 +22,9 @@ from typing import Final, TypeAlias
 
 import redis
 
-from tests.lab.balancers.deployment import CLIENTS, HAPROXY, Client, Deployment
+from tests.lab.balancers.proxies import CLIENTS, HAPROXY, Balancers, Client
 from tests.lab.harness.lab import MASTER
-from tests.lab.harness.machines import SERVER_PORT, Machine, open_machines
+from tests.lab.harness.machines import SERVER_PORT, Machine, cut_links, open_machines, restore_links
 from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.waiting import Wrong, wait_until
 
@@ -61,18 +61,18 @@ def run(options: argparse.Namespace) -> int:
     results: Results = defaultdict(list)
     with open_machines(options.directory, [f"{n}{one}" for n in range(len(plans)) for one in "abcpq"]) as machines:
         deployments = [
-            Deployment(machines[5 * n : 5 * n + 3], machines[5 * n + 3 : 5 * n + 4 + ours], ours)
+            Balancers(machines[5 * n : 5 * n + 3], machines[5 * n + 3 : 5 * n + 4 + ours], ours)
             for n, (ours, _) in enumerate(plans)
         ]
 
-        def follow(deployment: Deployment, counts: Mapping[str, int]) -> None:
-            deployment.start(options.servers)
+        def follow(balancers: Balancers, counts: Mapping[str, int]) -> None:
+            balancers.start(options.servers)
             for event, count in counts.items():
                 began_s = time.monotonic()
-                played = repeat(deployment, event, count)
+                played = repeat(balancers, event, count)
                 for kind, values in played.items():
-                    results[deployment.ours, event, kind] += values
-                side = "trio-sentinel" if deployment.ours else "stock"
+                    results[balancers.ours, event, kind] += values
+                side = "trio-sentinel" if balancers.ours else "stock"
                 print(
                     f"{side}: {len(played[CLIENTS[0]])} x {event} took {time.monotonic() - began_s:.0f} s", flush=True
                 )
@@ -85,16 +85,16 @@ def run(options: argparse.Namespace) -> int:
     return report(results)
 
 
-def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[float]]:
-    play: Callable[[Deployment, Mapping[str, Client]], dict[str, float]]
+def repeat(balancers: Balancers, event: str, count: int) -> dict[str, list[float]]:
+    play: Callable[[Balancers, Mapping[str, Client]], dict[str, float]]
     play = {"switchover": switchover, "crash": crash, "partition": partition}[event]
-    clients = deployment.clients_on(deployment.proxies[0])
+    clients = balancers.clients_on(balancers.proxies[0])
     rounds: list[dict[str, float]] = []
     try:
         while len(rounds) < count:
-            rounds.append(play(deployment, clients))
+            rounds.append(play(balancers, clients))
     except Wrong as error:
-        if deployment.ours:
+        if balancers.ours:
             raise
         print(f"stock did not recover; {len(rounds)} of {count} x {event} are counted: {error}", flush=True)
     for client in clients.values():
@@ -102,9 +102,9 @@ def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[flo
     return {kind: [one[kind] for one in rounds] for kind in CLIENTS}
 
 
-def ready(deployment: Deployment, clients: Mapping[str, Client]) -> Machine:
+def ready(balancers: Balancers, clients: Mapping[str, Client]) -> Machine:
     """The master's host, once all is healthy and the clients write there."""
-    master = deployment.settle()
+    master = balancers.settle()
     since_s, run_id = time.monotonic(), master.server.run_id
     for client in clients.values():
         wait_until(lambda one=client: run_id in dict(one.writes_since(since_s)).values(), "it writes", pause=0.05)
@@ -124,11 +124,11 @@ def resumed_ms(clients: Mapping[str, Client], since_s: float, old_id: str) -> di
     }
 
 
-def switchover(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
+def switchover(balancers: Balancers, clients: Mapping[str, Client]) -> dict[str, float]:
     """Each sentinel takes the command in turn, not only the one that answers HAProxy."""
-    old = ready(deployment, clients)
-    old_id, words = old.server.run_id, ("SWITCHOVER" if deployment.ours else "FAILOVER", MASTER)
-    sentinel = deployment.hosts[int(old.sentinel.master(MASTER)["config-epoch"]) % 3].sentinel
+    old = ready(balancers, clients)
+    old_id, words = old.server.run_id, ("SWITCHOVER" if balancers.ours else "FAILOVER", MASTER)
+    sentinel = balancers.hosts[int(old.sentinel.master(MASTER)["config-epoch"]) % 3].sentinel
 
     def command() -> float:
         since_s = time.monotonic()
@@ -140,27 +140,28 @@ def switchover(deployment: Deployment, clients: Mapping[str, Client]) -> dict[st
     return resumed_ms(clients, since_s, old_id)
 
 
-def crash(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
-    old = ready(deployment, clients)
+def crash(balancers: Balancers, clients: Mapping[str, Client]) -> dict[str, float]:
+    old = ready(balancers, clients)
     old_id, since_s = old.server.run_id, time.monotonic()
     old.server.kill()
     took = resumed_ms(clients, since_s, old_id)
-    new = next(host for host in deployment.hosts if host is not old and host.server.role == "master")
+    new = next(host for host in balancers.hosts if host is not old and host.server.role == "master")
     old.server.spawn("--replicaof", new.address, str(SERVER_PORT))
     return took
 
 
-def partition(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
+def partition(balancers: Balancers, clients: Mapping[str, Client]) -> dict[str, float]:
     """How many writes the old master acknowledges from the promotion until it is a replica."""
-    old = ready(deployment, clients)
-    old_id, minority = old.server.run_id, [old, deployment.proxies[0]]
-    deployment.set_partition(minority)
+    old = ready(balancers, clients)
+    old_id, minority = old.server.run_id, [old, balancers.proxies[0]]
+    machines = [*balancers.hosts, *balancers.proxies]
+    cut_links(minority, machines)
     deposed_s = time.monotonic()
 
     def is_replaced() -> bool:
         nonlocal deposed_s
         asked_s = time.monotonic()
-        replaced = any(host.server.role == "master" for host in deployment.hosts if host is not old)
+        replaced = any(host.server.role == "master" for host in balancers.hosts if host is not old)
         deposed_s = deposed_s if replaced else asked_s
         return replaced
 
@@ -168,56 +169,56 @@ def partition(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str
     time.sleep(3)
     if old.server.role != "master":
         raise Wrong("the partition leaks: the old master has heard of the failover")
-    deployment.set_partition(minority, healed=True)
-    ready(deployment, clients)
+    restore_links(minority, machines)
+    ready(balancers, clients)
     return {kind: sum(by == old_id for _, by in one.writes_since(deposed_s)) for kind, one in clients.items()}
 
 
-def idle_cost(deployment: Deployment) -> str:
+def idle_cost(balancers: Balancers) -> str:
     """The first sentinel answers all role checks, the last one only those of its own health."""
 
     def used_s() -> list[float]:
-        stats = [Path(f"/proc/{host.sentinel.pid}/stat").read_text().rpartition(")")[2] for host in deployment.hosts]
+        stats = [Path(f"/proc/{host.sentinel.pid}/stat").read_text().rpartition(")")[2] for host in balancers.hosts]
         return [sum(map(int, one.split()[11:13])) / os.sysconf("SC_CLK_TCK") for one in stats]
 
     before = used_s()
     time.sleep(10)
     shares = ", ".join(f"{10 * (end - start):.1f} %" for start, end in zip(before, used_s(), strict=True))
-    return f"CPU of the idle sentinels with {len(deployment.proxies)} proxies: {shares} of a core"
+    return f"CPU of the idle sentinels with {len(balancers.proxies)} proxies: {shares} of a core"
 
 
-def floating_address(deployment: Deployment) -> str:
+def floating_address(balancers: Balancers) -> str:
     """Run keepalived.conf as it is. The address leaves a proxy that is partitioned, and one whose HAProxy has died."""
     if KEEPALIVED is None:
         return "left out: the floating address (apt-get install keepalived)"
-    conf, client = REPOSITORY / "docs" / "deploy" / "keepalived.conf", deployment.hosts[0]
-    for proxy in deployment.proxies:
+    conf, client = REPOSITORY / "docs" / "deploy" / "keepalived.conf", balancers.hosts[0]
+    for proxy in balancers.proxies:
         pids = [f"--{option}={proxy.directory / option}" for option in ("pid", "vrrp_pid")]
         proxy.run("keepalived", KEEPALIVED, "--dont-fork", "--log-console", "--vrrp", f"--use-file={conf}", *pids)
 
     def holders() -> list[Machine]:
-        return [proxy for proxy in deployment.proxies if proxy.has_address(FLOATING)]
+        return [proxy for proxy in balancers.proxies if proxy.has_address(FLOATING)]
 
     def writes_through(proxy: Machine) -> bool:
         with suppress(OSError):
             return holders() == [proxy] and client.ask(FLOATING, SERVER_PORT, "SET", "floating", "1") == "OK"
         return False
 
-    wait_until(lambda: any(map(writes_through, deployment.proxies)), "one proxy has the address", pause=0.1)
+    wait_until(lambda: any(map(writes_through, balancers.proxies)), "one proxy has the address", pause=0.1)
     (first,) = holders()
-    (second,) = set(deployment.proxies) - {first}
+    (second,) = set(balancers.proxies) - {first}
     since_s = time.monotonic()
-    for host in deployment.hosts:  # the other proxy still hears its VRRP messages
+    for host in balancers.hosts:  # the other proxy still hears its VRRP messages
         first.block(host)
     wait_until(lambda: writes_through(second), "the address leaves the partitioned proxy", pause=0.1)
     partitioned_s = time.monotonic() - since_s
-    for host in deployment.hosts:
+    for host in balancers.hosts:
         first.unblock(host)
     time.sleep(6)
     if holders() != [second]:
         raise Wrong("the address has moved back, which disconnects the clients again")
     since_s = time.monotonic()
-    deployment.haproxies[second].kill()
+    balancers.haproxies[second].kill()
     wait_until(lambda: writes_through(first), "the address leaves the dead proxy", pause=0.1)
     killed_s = time.monotonic() - since_s
     return f"keepalived moved the address {partitioned_s:.1f} s after a partition, {killed_s:.1f} s after HAProxy died"

@@ -12,8 +12,14 @@ from typing import Final
 import pytest
 
 from tests.lab.harness.connection import Conn
+from tests.lab.harness.drop_in import (
+    IN_MEMORY,
+    add_servers,
+    settled_master,
+    start_sentinels,
+)
 from tests.lab.harness.lab import LOOPBACK, MASTER, Flavour, Kind, Lab
-from tests.lab.harness.machines import SERVER_PORT, Machine
+from tests.lab.harness.machines import SERVER_PORT, Machine, cut_links, restore_links
 from tests.lab.harness.processes import REPOSITORY, Child
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.ours_only]
@@ -25,22 +31,11 @@ USERS: Final = ("user default on nopass &* +@all", "user haproxy on >PASSWORD -@
 
 
 def start_hosts(lab: Lab, hosts: list[Machine], kinds: list[Kind]) -> None:
-    master = f"{hosts[0].address} {SERVER_PORT}"
-    monitor = f"sentinel monitor {MASTER} {master} 2", f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}"
+    lab.start(*add_servers(hosts, Flavour.VALKEY9, *IN_MEMORY))
+    extras = '[http]\nlisten = "0.0.0.0:8080"\n'
     for host, kind in zip(hosts, kinds, strict=True):
-        follow = [] if host is hosts[0] else [f"replicaof {master}"]
-        host.add_server(Flavour.VALKEY9, 'save ""', "repl-diskless-sync-delay 0", *follow).spawn()
-        sentinel = host.add_sentinel(kind, *monitor, *USERS)
-        sentinel.conf_path.with_name("sentinel.toml").write_text('[http]\nlisten = "0.0.0.0:8080"\n')
-        sentinel.spawn()
-    for host in hosts:
-        lab.wait_until(lambda host=host: is_acquainted(host), f"the sentinel on {host} knows the others")
-
-
-def is_acquainted(host: Machine) -> bool:
-    links = [replica["master-link-status"] for replica in host.sentinel.replicas(MASTER).values()]
-    known = host.sentinel.master(MASTER)
-    return (known["num-other-sentinels"], known["num-slaves"], set(links)) == ("2", "2", {"ok"})
+        start_sentinels([host], hosts[0].address, *USERS, down_after_ms=DOWN_AFTER_MS, extras=extras, kind=kind)
+    lab.wait_until(lambda: settled_master(hosts), "the sentinels know everybody")
 
 
 def check(at: Machine, role: str, server: Machine) -> int:
@@ -75,13 +70,6 @@ def routes_to(proxy: Machine, port: int = 6379) -> str | None:
         return None
 
 
-def set_partition(minority: list[Machine], majority: list[Machine], *, healed: bool = False) -> None:
-    for one in minority:
-        for other in majority:
-            for source, target in ((one, other), (other, one)):
-                (source.unblock if healed else source.block)(target)
-
-
 @pytest.mark.long
 @pytest.mark.skipif(HAPROXY is None, reason="haproxy is not installed (apt-get install haproxy)")
 def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab: Lab) -> None:
@@ -97,7 +85,7 @@ def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab
     assert [served_by(session) for session in sessions] == [a.address] * 4
     assert (check(a, "primary", a), check(b, "primary", a)) == (200, 200)
 
-    set_partition([a, *stranded], [b, c, *with_majority])
+    cut_links([a, *stranded], [b, c, *with_majority])
     began_s, took_s = time.monotonic(), {}
 
     def note(what: str, is_so: bool) -> None:
@@ -127,7 +115,7 @@ def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab
         with closing(lab.wait_until(lambda proxy=proxy: connect(proxy), "it listens again", pause=0.001)) as first:
             assert served_by(first) is None
 
-    set_partition([a, *stranded], [b, c, *with_majority], healed=True)
+    restore_links([a, *stranded], [b, c, *with_majority])
 
     def is_back() -> bool:
         assert check(a, "primary", a) == 503
@@ -160,7 +148,7 @@ def test_sessions_survive_the_restart_and_the_partition_of_the_first_sentinel(la
         a.sentinel.kill()
         a.sentinel.spawn()
         says(200)
-        set_partition([a], [b, c])
+        cut_links([a], [b, c])
         says(503)
-        set_partition([a], [b, c], healed=True)
+        restore_links([a], [b, c])
         says(200)

@@ -14,7 +14,11 @@ from pathlib import Path
 
 from attrs import define, field
 
-from tests.lab.harness.lab import MASTER, Flavour, Kind, open_lab
+from tests.lab.harness.drop_in import (
+    IN_MEMORY,
+    start_sentinels,
+)
+from tests.lab.harness.lab import MASTER, Flavour, open_lab
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.processes import REPOSITORY, Address
 from tests.lab.harness.waiting import Wrong, wait_until
@@ -32,8 +36,8 @@ anybody is forgotten."""
 
 
 @define(eq=False)
-class Deployment:
-    """Machines with a server and a sentinel each."""
+class Membership:
+    """The machines that are in service, each with a server and a sentinel, and how one joins or leaves."""
 
     flavour: Flavour
     clock_path: Path
@@ -53,21 +57,14 @@ class Deployment:
         if self.names is not None:
             self.names.addresses[self.place(machine)] = machine.address
         master = self.place(self.master() if self.machines else machine)
-        lines = ["repl-diskless-sync-delay 0", 'save ""', f"replica-announce-ip {self.place(machine)}"]
+        lines = [*IN_MEMORY, f"replica-announce-ip {self.place(machine)}"]
         if master != self.place(machine):
             lines.append(f"replicaof {master} {SERVER_PORT}")
         machine.add_server(self.flavour, *lines).spawn()
-        settings = [f"monitor {MASTER} {master} {SERVER_PORT} 2", f"down-after-milliseconds {MASTER} 5000"]
-        if self.names is not None:
-            settings = [
-                "resolve-hostnames yes",
-                "announce-hostnames yes",
-                f"announce-ip {self.place(machine)}",
-                *settings,
-            ]
+        by_name = ("resolve-hostnames yes", "announce-hostnames yes", f"announce-ip {self.place(machine)}")
+        lines = [] if self.names is None else [f"sentinel {setting}" for setting in by_name]
         words = [sys.executable, "-m", "tests.lab.moves.clock", str(self.clock_path)]
-        lines = [f"sentinel {setting}" for setting in settings]
-        machine.add_sentinel(Kind.OURS, *lines, command=lambda conf: [*words, str(conf)]).spawn()
+        start_sentinels([machine], master, *lines, down_after_ms=5000, command=lambda conf: [*words, str(conf)])
         self.sentinels.append(machine.sentinel.listens_at)
         self.machines.append(machine)
 
@@ -149,32 +146,32 @@ def run(options: argparse.Namespace) -> int:
             [*(f"redis-{n}.{age}" for age in ("old", "new") for n in "123"), "client"]
         )
         names = NameService(outside, lab.directory) if by_name else None
-        deployment = Deployment(options.servers, clock_path, names, options.forget)
+        members = Membership(options.servers, clock_path, names, options.forget)
         for machine in machines[:3]:
-            deployment.add(machine)
-            lab.wait_until(deployment.is_complete, "all know each other", seconds=LIMIT_S)
-        with Writer(clients=[Client(deployment.sentinels, 0.02, timeout_s=5.0, machine=outside)]) as writer:
+            members.add(machine)
+            lab.wait_until(members.is_complete, "all know each other", seconds=LIMIT_S)
+        with Writer(clients=[Client(members.sentinels, 0.02, timeout_s=5.0, machine=outside)]) as writer:
             for old, new in zip(machines[:3], machines[3:], strict=True):
                 clock.run_fast(options.pause)
-                for step, machine in ((deployment.remove, old), (deployment.add, new))[:: 1 if by_name else -1]:
+                for step, machine in ((members.remove, old), (members.add, new))[:: 1 if by_name else -1]:
                     step(machine)
-                    lab.wait_until(deployment.is_complete, f"all know each other beside {new}", seconds=LIMIT_S)
+                    lab.wait_until(members.is_complete, f"all know each other beside {new}", seconds=LIMIT_S)
                 print(f"{new} has replaced {old}", flush=True)
-            print(f"now: {deployment.left_behind() or NOBODY}")
+            print(f"now: {members.left_behind() or NOBODY}")
             for length_s, text in ((HOUR_S, "an hour"), (WEEK_S, "a week")):
-                if not deployment.left_behind():
+                if not members.left_behind():
                     break
                 clock.put_forward(length_s)
                 clock.run_fast(AWAKE_S)
-                print(f"after {text}: {deployment.left_behind() or NOBODY}", flush=True)
+                print(f"after {text}: {members.left_behind() or NOBODY}", flush=True)
             count = len(writer.writes)
             lab.wait_until(lambda: writer.more_than(count), "the client still writes", seconds=LIMIT_S)
-        lost = writer.lost_on(deployment.master().server)
+        lost = writer.lost_on(members.master().server)
         print(f"{len(writer.writes)} writes, {len(lost)} lost, longest pause {max(writer.gaps()):.1f} s")
         if lost:
             raise Wrong(f"lost: {lost[:10]}")
-        if left := deployment.left_behind():
+        if left := members.left_behind():
             raise Wrong(left)
-        lab.wait_until(deployment.is_complete, "all know each other at the end", seconds=LIMIT_S)
+        lab.wait_until(members.is_complete, "all know each other at the end", seconds=LIMIT_S)
     print("verdict: good")
     return 0

@@ -14,10 +14,17 @@ import re
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from attrs import define, field
 
-from tests.lab.harness.lab import MASTER, Flavour, Kind, open_lab
+from tests.lab.harness.drop_in import (
+    IN_MEMORY,
+    add_servers,
+    are_acquainted,
+    start_sentinels,
+)
+from tests.lab.harness.lab import Flavour, Lab, open_lab
 from tests.lab.harness.machines import SERVER_PORT, Machine
 from tests.lab.harness.waiting import Wrong, wait_until
 
@@ -35,8 +42,8 @@ _COPY = re.compile(r"Full resync from (?:master|primary): (\w{40})")
 
 
 @define(eq=False)
-class Deployment:
-    """A master, two replicas and three sentinels, each on a machine of its own."""
+class Tenant:
+    """The owner of three servers and three sentinels, each on a machine of its own, and the repairs made by hand."""
 
     name: str
     servers: list[Machine]
@@ -49,30 +56,17 @@ class Deployment:
     def machines(self) -> list[Machine]:
         return [*self.servers, *self.sentinels]
 
-    def start(self, flavour: Flavour, guarded: bool) -> None:
+    def start(self, lab: Lab, flavour: Flavour, guarded: bool) -> None:
         """Start all, in the state that they have after an installation."""
-        first = self.servers[0].address
-        lines = ['save ""', "repl-diskless-sync-delay 0", "repl-timeout 4", "repl-ping-replica-period 1"]
+        lines = [*IN_MEMORY, "repl-timeout 4", "repl-ping-replica-period 1"]
         if flavour is Flavour.VALKEY9:
             lines.append("hide-user-data-from-log no")  # the names of clients tell who gave an order
         if guarded:
             lines += ["user default on nopass ~* &* +@all -psync -sync", f"masteruser copier\nmasterauth {self.name}"]
             lines.append(f"user copier on >{self.name} +psync +replconf +ping")
-        for machine in self.servers:
-            follow = [] if machine.address == first else [f"replicaof {first} {SERVER_PORT}"]
-            machine.add_server(flavour, *lines, *follow).spawn()
-        for machine in self.sentinels:
-            settings = [f"monitor {MASTER} {first} {SERVER_PORT} 2", f"down-after-milliseconds {MASTER} 2000"]
-            settings.append(f"failover-timeout {MASTER} {1000 * FAILOVER_TIMEOUT_S}")
-            machine.add_sentinel(Kind.OURS, *(f"sentinel {setting}" for setting in settings)).spawn()
-
-    def is_complete(self) -> bool:
-        """Whether all sentinels know each other and the replicas."""
-        for machine in self.sentinels:
-            told = machine.sentinel.master()
-            if (int(told["num-slaves"]), int(told["num-other-sentinels"])) != (2, 2):
-                return False
-        return True
+        lab.start(*add_servers(self.servers, flavour, *lines))
+        first = self.servers[0].address
+        start_sentinels(self.sentinels, first, down_after_ms=2000, failover_timeout_ms=1000 * FAILOVER_TIMEOUT_S)
 
     def master(self) -> Machine | None:
         """Its server that most of its sentinels name, and that is a master."""
@@ -120,7 +114,7 @@ class Deployment:
 class Swaps:
     """The run."""
 
-    deployments: tuple[Deployment, Deployment]
+    deployments: tuple[Tenant, Tenant]
     dice: random.Random
     guarded: bool
     restarts: float
@@ -183,7 +177,7 @@ class Swaps:
 
         wait_until(is_free, f"nobody follows {' or '.join(addresses)} any more", seconds=LIMIT_S)
 
-    def wait_until_whole(self, one: Deployment) -> None:
+    def wait_until_whole(self, one: Tenant) -> None:
         """Until it has a master and two replicas again."""
 
         def is_whole() -> bool:
@@ -237,12 +231,12 @@ def run(options: argparse.Namespace) -> int:
     print(f"seed {seed}, {options.servers.value}", flush=True)
     with open_lab(options.directory) as lab:
         hosts = lab.add_machines([f"{name}-{number}" for name in ("ours", "theirs") for number in range(1, 7)])
-        deployments = Deployment("ours", hosts[:3], hosts[3:6]), Deployment("theirs", hosts[6:9], hosts[9:])
+        deployments = Tenant("ours", hosts[:3], hosts[3:6]), Tenant("theirs", hosts[6:9], hosts[9:])
         swaps = Swaps(deployments, random.Random(seed), not options.no_passwords, options.restarts)
         for one in deployments:
-            one.start(options.servers, swaps.guarded)
+            one.start(lab, options.servers, swaps.guarded)
         for one in deployments:
-            lab.wait_until(one.is_complete, f"the sentinels of {one.name} know everybody", seconds=LIMIT_S)
+            lab.wait_until(partial(are_acquainted, one.machines), f"{one.name} is complete", seconds=LIMIT_S)
             one.note_ids()
             one.servers[0].server.ask("SET", "owner", one.name)
         time.sleep(GROWN_UP_S)

@@ -8,8 +8,13 @@ import subprocess
 import sys
 import time
 
-from tests.lab.harness.lab import MASTER, Kind, Lab, open_lab
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
+from tests.lab.harness.drop_in import (
+    add_servers,
+    are_acquainted,
+    start_sentinels,
+)
+from tests.lab.harness.lab import MASTER, Lab, open_lab
+from tests.lab.harness.machines import SENTINEL_PORT, Machine, cut_links, restore_links
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import Wrong
 
@@ -55,9 +60,7 @@ def run(options: argparse.Namespace) -> int:
 def _change_site(lab: Lab, site_a: list[Machine], site_b: list[Machine], old: Machine) -> None:
     print("Site a is partitioned, confirms a write alone, and is powered off")
     lab.wait_until(lambda: old.server.ask("WAIT", 3, 1000) == 3, "site b has everything")
-    pairs = [pair for one in site_a for other in site_b for pair in ((one, other), (other, one))]
-    for one, other in pairs:
-        one.block(other)
+    cut_links(site_a, site_b)
     _confirm(lab, old, "only-at-a")
     for process in (child for host in site_a for child in host.children):
         process.terminate()
@@ -73,8 +76,7 @@ def _change_site(lab: Lab, site_a: list[Machine], site_b: list[Machine], old: Ma
     _confirm(lab, master, "rescued")
 
     print("Site a comes back")
-    for one, other in pairs:
-        one.unblock(other)
+    restore_links(site_a, site_b)
     for host in site_a:
         fresh = host.sentinel.first_conf.replace(f"{MASTER} {site_a[0].address} ", f"{MASTER} {master.address} ")
         host.sentinel.conf_path.write_text(fresh)
@@ -89,26 +91,10 @@ def _change_site(lab: Lab, site_a: list[Machine], site_b: list[Machine], old: Ma
 
 
 def _start(lab: Lab, hosts: list[Machine], flavour: Flavour) -> None:
-    master = f"{hosts[0].address} {SERVER_PORT}"
-    monitor = (
-        f"sentinel monitor {MASTER} {master} 2",
-        f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_S * 1000}",
-    )
-    for host in hosts:
-        if host is not hosts[2]:
-            follow = [] if host is hosts[0] else [f"replicaof {master}"]
-            host.add_server(flavour, "save 3600 1", "repl-diskless-sync-delay 1", *follow).spawn()
-        sentinel = host.add_sentinel(Kind.OURS, *monitor)
-        sentinel.conf_path.with_name("sentinel.toml").write_text(SETTINGS)
-        sentinel.spawn()
-    for host in hosts:
-        lab.wait_until(lambda host=host: _knows(host) == ("4", "3"), f"the sentinel on {host} knows the others")
+    lab.start(*add_servers([*hosts[:2], *hosts[3:]], flavour, "save 3600 1", "repl-diskless-sync-delay 1"))
+    start_sentinels(hosts, hosts[0].address, down_after_ms=DOWN_AFTER_S * 1000, extras=SETTINGS)
+    lab.wait_until(lambda: are_acquainted(hosts), "the sentinels know everybody")
     _wait_ok(lab, hosts[0])
-
-
-def _knows(host: Machine) -> tuple[str, str]:
-    known = host.sentinel.master(MASTER)
-    return known["num-other-sentinels"], known["num-slaves"]
 
 
 def _command(host: Machine, *words: str) -> subprocess.CompletedProcess[str]:

@@ -20,12 +20,18 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from attrs import define, field, frozen
+from attrs import frozen
 
-from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab, open_lab
+from tests.lab.harness.drop_in import (
+    SYNC_AT_ONCE,
+    followed_master,
+    start_sentinels,
+)
+from tests.lab.harness.lab import MASTER, Flavour, open_lab
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, hosts_missing
 from tests.lab.harness.processes import Child
 from tests.lab.harness.served import supervised
+from tests.lab.harness.waiting import wait_until
 from tests.lab.harness.writer import RedisPyClient, Writer
 
 DOWN_AFTER_MS: Final = 5000
@@ -34,57 +40,34 @@ PAUSE_S: Final = 0.005
 PAUSE_MAX_S: Final = 0.25
 """On a busy machine the client itself pauses for up to this time."""
 LIMIT_S: Final = 90.0
+Event = Callable[[list[Machine], Machine, set[Child]], None]
 
 
-@define
-class Site:
-    """Machines with a server and a sentinel each, and a client on another one."""
-
-    lab: Lab
-    machines: list[Machine]
-    writer: Writer
-    off: set[Child] = field(factory=set)
-    """Servers without power."""
-
-    def master(self) -> Machine:
-        """The one that all others follow."""
-
-        def found() -> Machine | None:
-            master = next((machine for machine in self.machines if machine.server.role == "master"), None)
-            others = [machine for machine in self.machines if machine is not master]
-            return (
-                master
-                if master and all(one.server.info().get("master_link_status") == "up" for one in others)
-                else None
-            )
-
-        return self.lab.wait_until(found, "one master, and all others follow it", seconds=LIMIT_S)
+def wait_master(hosts: list[Machine]) -> Machine:
+    return wait_until(lambda: followed_master(hosts), "one master, and all others follow it", seconds=LIMIT_S)
 
 
 @contextmanager
-def open_site(directory: Path, *, served: bool, logs: bool) -> Iterator[Site]:
-    """Three machines at work. The writer is not started yet."""
+def open_hosts(directory: Path, *, served: bool, logs: bool) -> Iterator[tuple[list[Machine], set[Child], Writer]]:
+    """Three machines at work, the servers that their supervisor leaves off, and a writer that is not started yet."""
     with open_lab(directory) as lab, ExitStack() as stack:
         *machines, outside = lab.add_machines(["a", "b", "c", "client"])
         addresses = [machine.address for machine in machines]
         serve = [sys.executable, "-m", "trio_sentinel", "serve", MASTER, "--sentinels", ",".join(addresses), "--"]
         command = (lambda conf: [*serve, *Flavour.VALKEY9.command(conf)]) if served else None
         for machine in machines:
-            lines = [f"pidfile {machine.directory}/pid", "save 3600 1", "repl-diskless-sync-delay 0"]
+            lines = [f"pidfile {machine.directory}/pid", "save 3600 1", SYNC_AT_ONCE]
             lines.append(f"appendonly {'yes' if logs else 'no'}")
             if not served and machine is not machines[0]:
                 lines.append(f"replicaof {addresses[0]} {SERVER_PORT}")
             machine.add_server(Flavour.VALKEY9, *lines, command=command)
             stack.callback(_end, machine)
-            monitor = f"sentinel monitor {MASTER} {addresses[0]} {SERVER_PORT} 2"
-            machine.add_sentinel(
-                Kind.OURS, monitor, f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}"
-            ).spawn()
+        start_sentinels(machines, addresses[0], down_after_ms=DOWN_AFTER_MS)
         client = RedisPyClient([(address, SENTINEL_PORT) for address in addresses], PAUSE_S, 0.5, outside)
-        site = Site(lab, machines, Writer(clients=[client]))
-        stack.enter_context(supervised([machine.server for machine in machines], RESTART_S, site.off))
-        site.master()
-        yield site
+        off: set[Child] = set()
+        stack.enter_context(supervised([machine.server for machine in machines], RESTART_S, off))
+        wait_master(machines)
+        yield machines, off, Writer(clients=[client])
 
 
 def _end(machine: Machine) -> None:
@@ -97,38 +80,38 @@ def _end(machine: Machine) -> None:
 # ---------------------------------------------------------------- what happens
 
 
-def crash(site: Site, master: Machine) -> None:
+def crash(machines: list[Machine], master: Machine, off: set[Child]) -> None:
     """The server is killed."""
     os.kill(int((master.directory / "pid").read_text()), signal.SIGKILL)
 
 
-def stop(site: Site, master: Machine) -> None:
+def stop(machines: list[Machine], master: Machine, off: set[Child]) -> None:
     """The server is stopped, as by ``systemctl restart``."""
     master.server.send_signal(signal.SIGTERM)
 
 
-def roll(site: Site, master: Machine) -> None:
+def roll(machines: list[Machine], master: Machine, off: set[Child]) -> None:
     """All servers are restarted, one after the other, the master first."""
-    for machine in (master, *(one for one in site.machines if one is not master)):
+    for machine in (master, *(one for one in machines if one is not master)):
         pid = machine.server.pid
         machine.server.send_signal(signal.SIGTERM)
-        site.lab.wait_until(lambda one=machine, pid=pid: one.server.pid != pid, "it is restarted", seconds=LIMIT_S)
-        site.master()
+        wait_until(lambda one=machine, pid=pid: one.server.pid != pid, "it is restarted", seconds=LIMIT_S)
+        wait_master(machines)
 
 
-def power(site: Site, master: Machine) -> None:
+def power(machines: list[Machine], master: Machine, off: set[Child]) -> None:
     """All machines lose their power at once, and have it again two seconds later."""
-    site.off.update(machine.server for machine in site.machines)
-    for machine in site.machines:
+    off.update(machine.server for machine in machines)
+    for machine in machines:
         _end(machine)
         machine.sentinel.clean_up()
     time.sleep(2.0)
-    for machine in site.machines:
+    for machine in machines:
         machine.sentinel.spawn()
-    site.off.clear()
+    off.clear()
 
 
-EVENTS: Final[dict[str, Callable[[Site, Machine], None]]] = {
+EVENTS: Final[dict[str, Event]] = {
     "the master is killed": crash,
     "the master is restarted (SIGTERM)": stop,
     "all servers are restarted, one after the other": roll,
@@ -149,22 +132,23 @@ class Noticed:
     written: int
 
 
-def measure(event: Callable[[Site, Machine], None], *, served: bool) -> Noticed:
+def measure(event: Event, *, served: bool) -> Noticed:
     """One event in a new deployment."""
-    with TemporaryDirectory(dir="/dev/shm") as name, open_site(Path(name), served=served, logs=event is power) as site:
-        with site.writer as writer:
-            site.lab.wait_until(lambda: writer.more_than(100), "the client writes", seconds=LIMIT_S)
-            for machine in site.machines:
+    with (
+        TemporaryDirectory(dir="/dev/shm") as name,
+        open_hosts(Path(name), served=served, logs=event is power) as (machines, off, writer),
+    ):
+        with writer:
+            wait_until(lambda: writer.more_than(100), "the client writes", seconds=LIMIT_S)
+            for machine in machines:
                 machine.server.ask("SAVE")
             time.sleep(3.0)  # the sentinels find all replicas, and the files grow old
             began = time.monotonic()
-            event(site, site.master())
+            event(machines, wait_master(machines), off)
             time.sleep(3.0)
-            site.lab.wait_until(
-                lambda: writer.writes[-1].at > time.monotonic() - 0.5, "it writes again", seconds=LIMIT_S
-            )
+            wait_until(lambda: writer.writes[-1].at > time.monotonic() - 0.5, "it writes again", seconds=LIMIT_S)
             time.sleep(DOWN_AFTER_MS / 1000 + 3)
-            master = site.master()
+            master = wait_master(machines)
         gaps, lost = writer.gaps(began), writer.lost_on(master.server)
         return Noticed(max(gaps), sum(gap for gap in gaps if gap > PAUSE_MAX_S), len(lost), len(writer.writes))
 

@@ -11,6 +11,12 @@ from typing import Final
 
 from attrs import define, field
 
+from tests.lab.harness.drop_in import (
+    IN_MEMORY,
+    add_servers,
+    settled_master,
+    start_sentinels,
+)
 from tests.lab.harness.lab import LOOPBACK, MASTER, Flavour, Kind
 from tests.lab.harness.machines import SERVER_PORT, Machine
 from tests.lab.harness.processes import Child
@@ -56,8 +62,8 @@ class Client:
 
 
 @define(eq=False)
-class Deployment:
-    """With trio-sentinel and its HAProxy file, or with Valkey Sentinel and the usual recipe."""
+class Balancers:
+    """HAProxy in front of `hosts`: with trio-sentinel and its file, or with Valkey Sentinel and the usual recipe."""
 
     hosts: Sequence[Machine]
     proxies: Sequence[Machine]
@@ -65,18 +71,19 @@ class Deployment:
     haproxies: dict[Machine, Child] = field(factory=dict)
 
     def start(self, flavour: Flavour) -> None:
-        master = f"{self.hosts[0].address} {SERVER_PORT}"
-        lines = [f"sentinel monitor {MASTER} {master} 2", f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}"]
-        lines += [f"sentinel failover-timeout {MASTER} 10000", "user default on nopass &* +@all"]
-        for host in self.hosts:
-            follow = [] if host is self.hosts[0] else [f"replicaof {master}"]
-            host.add_server(flavour, 'save ""', "repl-diskless-sync-delay 0", *follow).spawn()
+        for server in add_servers(self.hosts, flavour, *IN_MEMORY):
+            server.spawn()
         wait_until(lambda: self.hosts[0].server.info()["connected_slaves"] == 2, "the replicas are connected")
-        for host in self.hosts:
-            sentinel = host.add_sentinel(Kind.OURS if self.ours else Kind.VALKEY, *lines, sentinel_user("secret"))
-            extras = f'[detect]\ncrash_after = {CRASH_AFTER_S}\n[http]\nlisten = "0.0.0.0:{HTTP_PORT}"\n'
-            sentinel.conf_path.with_name("sentinel.toml").write_text(extras)
-            sentinel.spawn()
+        start_sentinels(
+            self.hosts,
+            self.hosts[0].address,
+            "user default on nopass &* +@all",
+            sentinel_user("secret"),
+            down_after_ms=DOWN_AFTER_MS,
+            failover_timeout_ms=10_000,
+            extras=f'[detect]\ncrash_after = {CRASH_AFTER_S}\n[http]\nlisten = "0.0.0.0:{HTTP_PORT}"\n',
+            kind=Kind.OURS if self.ours else Kind.VALKEY,
+        )
         self.settle()
         for proxy in self.proxies:
             (proxy.directory / "haproxy.cfg").write_text(self._haproxy_cfg())
@@ -101,25 +108,5 @@ class Deployment:
 
     def settle(self) -> Machine:
         """Wait until all sentinels know one master with two connected replicas; its host."""
-
-        def master() -> Machine | None:
-            found = next((host for host in self.hosts if host.server.role == "master"), None)
-            if found is None or not all(host.server.follows(found.server) for host in self.hosts if host is not found):
-                return None
-            for host in self.hosts:
-                known, replicas = host.sentinel.master(MASTER), host.sentinel.replicas(MASTER).values()
-                # Stock learns of a new link only with the next INFO, and can fail over without that.
-                states = [(one["flags"], one["master-link-status"] if self.ours else "ok") for one in replicas]
-                if (known["ip"], known["flags"], known["num-other-sentinels"]) != (found.address, "master", "2"):
-                    return None
-                if states != [("slave", "ok")] * 2:
-                    return None
-            return found
-
-        return wait_until(master, "the deployment is healthy", pause=0.2)
-
-    def set_partition(self, minority: Sequence[Machine], *, healed: bool = False) -> None:
-        for one in minority:
-            for other in {*self.hosts, *self.proxies} - {*minority}:
-                for source, target in ((one, other), (other, one)):
-                    (source.unblock if healed else source.block)(target)
+        # Stock learns of a new link only with the next INFO, and can fail over without that.
+        return wait_until(lambda: settled_master(self.hosts, links_seen=self.ours), "all is healthy", pause=0.2)
