@@ -21,8 +21,8 @@ import anyio
 import trio  # noqa: F401 - imported here, and not by several threads at once
 from attrs import Factory, define
 
-from tests.lab.harness.lab import MASTER, Flavour, open_lab
-from tests.lab.restarts import AOF, Deployment
+from tests.lab.harness.lab import MASTER, Flavour, Lab, open_lab
+from tests.lab.restarts import AOF, Setup, start, wait_master
 from trio_sentinel import OutcomeUnknown, WriteRefused, follow_master
 
 KEY = "writes"
@@ -77,17 +77,17 @@ class Writer:
             self.returned += 1
 
 
-def wait_for_writes(it: Deployment, writers: list[Writer]) -> None:
+def wait_for_writes(lab: Lab, writers: list[Writer]) -> None:
     goals = [one.returned + WRITES_BETWEEN for one in writers]
-    it.lab.wait_until(lambda: all(one.returned >= n for one, n in zip(writers, goals, strict=True)), "all write")
+    lab.wait_until(lambda: all(one.returned >= n for one, n in zip(writers, goals, strict=True)), "all write")
 
 
-def switch_over(it: Deployment, number: int) -> None:
-    old = it.master()
-    new = it.servers[(it.servers.index(old) + 1) % len(it.servers)]
-    sentinel = it.sentinels[number % len(it.sentinels)]
-    it.lab.wait_until(lambda: sentinel.ask("SENTINEL", "SWITCHOVER", MASTER, "TO", *new.address), "it moves")
-    it.lab.wait_until(lambda: it.master() is new, "all sentinels know the new master")
+def switch_over(lab: Lab, number: int) -> None:
+    old = wait_master(lab)
+    new = lab.servers[(lab.servers.index(old) + 1) % len(lab.servers)]
+    sentinel = lab.sentinels[number % len(lab.sentinels)]
+    lab.wait_until(lambda: sentinel.ask("SENTINEL", "SWITCHOVER", MASTER, "TO", *new.address), "it moves")
+    lab.wait_until(lambda: wait_master(lab) is new, "all sentinels know the new master")
 
 
 def judge(writers: list[Writer], applied: Counter[str], most_unknown: int | None) -> int:
@@ -115,21 +115,21 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     with tempfile.TemporaryDirectory() as directory, open_lab(Path(directory)) as lab:
-        it, stop = Deployment(lab, options.servers, durable=options.mode == "durable"), threading.Event()
-        it.start(AOF)
-        if it.durable:  # setting the fence disconnects the master's clients once
-            lab.wait_until(lambda: all("min-replicas-to-write 1" in one.conf() for one in it.servers), "the fence")
-        sentinels = [f"127.0.0.1:{one.port}" for one in it.sentinels]
+        setup, stop = Setup(options.servers, durable=options.mode == "durable"), threading.Event()
+        start(lab, setup, AOF)
+        if setup.durable:  # setting the fence disconnects the master's clients once
+            lab.wait_until(lambda: all("min-replicas-to-write 1" in one.conf() for one in lab.servers), "the fence")
+        sentinels = [f"127.0.0.1:{one.port}" for one in lab.sentinels]
         writers = [Writer(str(number), kind, sentinels, stop) for number, kind in enumerate(KINDS)]
         with ThreadPoolExecutor(len(writers)) as threads:
             running = [threads.submit(one.run) for one in writers]
             try:
-                wait_for_writes(it, writers)
+                wait_for_writes(lab, writers)
                 for number in range(options.switchovers):
-                    switch_over(it, number)
-                    wait_for_writes(it, writers)
+                    switch_over(lab, number)
+                    wait_for_writes(lab, writers)
             finally:
                 stop.set()
                 for one in running:
                     one.result()
-        return judge(writers, Counter(it.master().ask("LRANGE", KEY, 0, -1)), options.unknown)
+        return judge(writers, Counter(wait_master(lab).ask("LRANGE", KEY, 0, -1)), options.unknown)
