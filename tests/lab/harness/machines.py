@@ -122,15 +122,6 @@ class Machine:
     def unblock(self, other: Machine) -> None:
         self._ip(f"neighbour delete {other.address} dev eth0")
 
-    @contextmanager
-    def stalling(self, port: int) -> Iterator[None]:
-        """Drop what it sends to this port of any machine. For a client's port, that stalls a single connection."""
-        self._ip(f"rule add ipproto tcp dport {port} blackhole")
-        try:
-            yield
-        finally:
-            self._ip(f"rule delete ipproto tcp dport {port} blackhole")
-
     def has_address(self, address: str) -> bool:
         words = ["ip", "-n", self.namespace, "address", "show", "to", address]
         return bool(subprocess.run(words, capture_output=True, check=True).stdout)

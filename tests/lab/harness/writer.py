@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing, nullcontext
 from typing import Any
 
@@ -28,19 +28,10 @@ class Write:
 
     number: int
     at: float
-    client: str
-    """The machine of the client; empty on loopback."""
     server: str
     """``host:port``."""
     replicas: int | None
     """How many replicas had it by the answer to WAIT; None if the client did not ask."""
-    sent_at: float = 0.0
-    replid: str = ""
-    """The server's replication ID when it ran the write, if the client asked for that."""
-
-
-class Refused(ConnectionError):
-    """The server answered with an error."""
 
 
 @define(eq=False)
@@ -56,48 +47,32 @@ class Client:
     """Where it runs; None for loopback."""
     wait: tuple[int, int] | None = None
     """The arguments of WAIT: replicas and milliseconds."""
-    wait_every: int = 1
-    """It sends WAIT if the number of the write is a multiple of this."""
-    bitmap: bool = False
-    """Also set the write's bit in the key ``written``, so that one GET shows which writes a server has."""
     retry_s: float = 0.0
     """An additional pause after an error."""
-    asks_replid: bool = False
-    """With `bitmap`: read the server's replication ID in the same transaction."""
     server: str = field(default="", init=False)
-    replid: str = field(default="", init=False)
     _conn: Conn | None = field(default=None, init=False)
     _lookups: Iterator[int] = field(factory=itertools.count, init=False)
 
     def write(self, number: int, wait: tuple[int, int] | None) -> Iterator[int]:
         """Yields 0 when the write is acknowledged, and then the answer to WAIT if there is to be one."""
-        commands: list[tuple[object, ...]] = [("SET", f"write:{number}", number)]
-        if self.bitmap:
-            info = [("INFO", "replication")] if self.asks_replid else []
-            commands = [("MULTI",), *commands, ("SETBIT", "written", number, 1), *info, ("EXEC",)]
         try:
-            reply = self._send(*commands)
-            if self.asks_replid:
-                self.replid = reply[-1].partition("master_replid:")[2][:40]
+            self._send(("SET", f"write:{number}", number))
             yield 0
             if wait is not None:
                 yield self._send(("WAIT", *wait))
-        except OSError as error:
-            self._on_error(error)
+        except OSError:
+            self.close()
             raise
 
-    def _on_error(self, error: OSError) -> None:
-        self.close()
-
     def _send(self, *commands: tuple[object, ...]) -> Any:
-        """The last reply. An error reply raises `Refused`."""
+        """The last reply. An error reply raises ConnectionError."""
         if self._conn is None:
             self._conn = self._connect()
         self._conn.sock.sendall(b"".join(packed(*command) for command in commands))
         replies = [self._conn.read() for _ in commands]
-        for reply in (*replies, *(replies[-1] if isinstance(replies[-1], list) else ())):  # EXEC returns a list
+        for reply in replies:
             if isinstance(reply, Exception):
-                raise Refused(str(reply))
+                raise ConnectionError(str(reply))
         return replies[-1]
 
     def _connect(self) -> Conn:
@@ -116,22 +91,9 @@ class Client:
             self._conn = None
 
 
-class LocalClient(Client):
-    """Asks no sentinel, and writes to the server of its own machine whenever that accepts writes."""
-
-    def _connect(self) -> Conn:
-        host, port = self.machine.server.address
-        self.server = f"{host}:{port}"
-        return Conn(port, host, self.timeout_s)
-
-    def _on_error(self, error: OSError) -> None:
-        if not isinstance(error, Refused):
-            self.close()
-
-
 class RedisPyClient(Client):
     """The Sentinel class of redis-py, which learns of a failover as applications do. Without `timeout_s` it has the
-    library's defaults. It keeps no bitmap."""
+    library's defaults."""
 
     _master: redis.Redis | None = None
 
@@ -158,21 +120,12 @@ class Writer:
     """Runs each of `clients` in a thread while the block runs. For `sentinels` it adds the usual one: redis-py, asking
     for the confirmation of two replicas."""
 
-    def __init__(
-        self,
-        sentinels: Sequence[Sentinel] = (),
-        *,
-        clients: Sequence[Client] = (),
-        clock: Callable[[], float] = time.monotonic,
-    ) -> None:
+    def __init__(self, sentinels: Sequence[Sentinel] = (), *, clients: Sequence[Client] = ()) -> None:
         if addresses := [one.listens_at for one in sentinels]:
             clients = [*clients, RedisPyClient(addresses, 0.004, wait=(2, 50), retry_s=0.05)]
         self.writes: list[Write] = []
         """Those of one client are in the order of time."""
         self.failures: list[str] = []
-        self.timed_out: dict[int, float] = {}
-        """When each write was sent that got no answer in time. A frozen server may still run it."""
-        self._clock = clock
         self._bugs: list[Exception] = []
         self._ending = threading.Event()
         self._threads = [threading.Thread(target=self._run, args=[one], name="writer", daemon=True) for one in clients]
@@ -201,18 +154,14 @@ class Writer:
             self._bugs.append(bug)
 
     def _write(self, client: Client, number: int) -> None:
-        wait = None if number % client.wait_every else client.wait
-        name = client.machine.name if client.machine else ""
-        write, sent_at = None, self._clock()
+        write, wait = None, client.wait
         try:
             for replicas in client.write(number, wait):
-                write = write or Write(number, self._clock(), name, client.server, None, sent_at, client.replid)
+                write = write or Write(number, time.monotonic(), client.server, None)
                 if wait is not None:
                     write = evolve(write, replicas=replicas)
         except NO_ANSWER as error:
             self.failures.append(repr(error))
-            if write is None and isinstance(error, TimeoutError):
-                self.timed_out[number] = sent_at
             time.sleep(client.retry_s)
         if write is not None:  # it was acknowledged, whatever became of WAIT
             self.writes.append(write)
