@@ -71,7 +71,7 @@ class Measured(NamedTuple):
         return statistics.median(one[route] / one["direct"] for one in self.runs)
 
 
-class Site(NamedTuple):
+class Routes(NamedTuple):
     ports: dict[str, int]
     serve_pid: int
     options: list[str]
@@ -89,11 +89,11 @@ def run(options: argparse.Namespace) -> int:
     for tls in (True, False):
         (directory := options.directory / f"tls-{tls}").mkdir()
         with open_lab(directory) as lab:
-            site = _start(lab, options.servers, tls=tls)
+            routes = _start(lab, options.servers, tls=tls)
             for load in (one for one in LOADS if one.tls is tls):
                 count = max(options.runs, VERDICT_RUNS if load in (ONE, FIFTY, LARGE) else 0)
-                runs = [{route: _measure(site, route, load) for route in ROUTES} for _ in range(count)]
-                found[load] = Measured(runs, _peak_mb(site.serve_pid))
+                runs = [{route: _measure(routes, route, load) for route in ROUTES} for _ in range(count)]
+                found[load] = Measured(runs, _peak_mb(routes.serve_pid))
     print(table(("", *ROUTES, "peak memory of `serve`, MB"), _rows(found)))
     share = found[FIFTY].ratio("relay")
     added_ms = statistics.median(one["relay"] - one["direct"] for one in found[ONE].runs)
@@ -109,7 +109,7 @@ def _rows(found: dict[Load, Measured]) -> Iterator[tuple[str, ...]]:
         yield load.title, rounded(its.median("direct")), *ratios, f"{its.peak_mb:.0f}"
 
 
-def _start(lab: Lab, flavour: Flavour, *, tls: bool) -> Site:
+def _start(lab: Lab, flavour: Flavour, *, tls: bool) -> Routes:
     """The sentinel only tells ``serve`` that its server is the master."""
     (master,) = served_servers(lab, "repl-diskless-sync-delay 0", count=1, flavour=flavour)
     ports = {route: lab.ports.claim() for route in ROUTES}
@@ -141,11 +141,11 @@ def _start(lab: Lab, flavour: Flavour, *, tls: bool) -> Site:
     lab.run("haproxy", ["haproxy", "-db", "-f", str(conf)])
     lab.wait_until(lambda: str(master.info()).count("online") == 2, "both replicas are online")
     lab.wait_until(lambda: master.ask("PUBLISH", "a", "b") == 0 and master.ask("WAIT", 2, 100) == 2, "they confirm")
-    return Site(ports, master.pid, options)
+    return Routes(ports, master.pid, options)
 
 
-def _measure(site: Site, route: str, load: Load) -> float:
-    words = ["redis-benchmark", "--csv", "-p", str(site.ports[route]), *site.options, *load.options.split()]
+def _measure(routes: Routes, route: str, load: Load) -> float:
+    words = ["redis-benchmark", "--csv", "-p", str(routes.ports[route]), *routes.options, *load.options.split()]
     done = subprocess.run(words, check=False, capture_output=True, text=True, timeout=120)
     if done.returncode:
         raise Wrong(f"{load.title}, {route}: {done.stderr[-500:]}")

@@ -33,7 +33,7 @@ STOCK = "valkey"
 
 
 @define
-class Deployment:
+class Measurement:
     """The measured sentinels of one program and size."""
 
     masters: int
@@ -52,24 +52,24 @@ class Deployment:
 
 def deploy(
     running: ExitStack, side: Side, masters: int, replicas: int, peers: Side | None, *, scrape: bool = False
-) -> Deployment:
+) -> Measurement:
     """Start servers and sentinels that end with `running`. With `peers`, only the first sentinel is of `side`."""
     here = running.enter_context(sandbox())
     fakes = running.enter_context(farm(here, masters, replicas))
     if scrape:
         listen = f"{LOOPBACK}:{here.ports.claim()}"
         first, *_ = three_sentinels(here, side, masters, fakes.port, peers, f'[http]\nlisten = "{listen}"\n').values()
-        return Deployment(masters, [first], metrics_url=f"http://{listen}/metrics")
+        return Measurement(masters, [first], metrics_url=f"http://{listen}/metrics")
     children = three_sentinels(here, side, masters, fakes.port, peers)
     if peers is None:
-        return Deployment(masters, list(children.values()))
+        return Measurement(masters, list(children.values()))
     port, child = next(iter(children.items()))
     client = running.enter_context(closing(connect_when_up(port)))
     client.sock.settimeout(60.0)
-    return Deployment(masters, [child], client)
+    return Measurement(masters, [child], client)
 
 
-def run_clients(deployments: Sequence[Deployment], seconds: float) -> None:
+def run_clients(deployments: Sequence[Measurement], seconds: float) -> None:
     """All clients ask at the same moments, so each sentinel gets the same number of requests."""
     clients = [(one.client, one.masters) for one in deployments if one.client is not None]
     due_s = time.monotonic()
@@ -83,7 +83,7 @@ def run_clients(deployments: Sequence[Deployment], seconds: float) -> None:
         time.sleep(max(0, due_s - time.monotonic()))
 
 
-def measure(running: dict[tuple[int, str], Deployment], periods: int) -> None:
+def measure(running: dict[tuple[int, str], Measurement], periods: int) -> None:
     """Fill in the figures of deployments that run at the same time."""
     deployments = list(running.values())
     run_clients(deployments, SETTLE_S)
@@ -103,7 +103,7 @@ def measure(running: dict[tuple[int, str], Deployment], periods: int) -> None:
             print(f"Overload: {name} with {masters:,} masters marked an instance as down. Its figures are invalid.")
 
 
-def print_table(found: dict[tuple[int, str], Deployment]) -> None:
+def print_table(found: dict[tuple[int, str], Measurement]) -> None:
     """Medians, and their ratios to stock."""
     print("| masters | program | CPU, % of a core | to stock | RSS, MiB | to stock |\n" + "|---" * 6 + "|")
     for (masters, name), one in found.items():
@@ -128,7 +128,7 @@ def main() -> None:
     peers = next(side for side in sides([], []) if side.name == STOCK) if words.mixed else None
     compile_all()
     cases = [(int(masters), side) for masters in words.masters.split(",") for side in sides(words.side, words.without)]
-    found: dict[tuple[int, str], Deployment] = {}
+    found: dict[tuple[int, str], Measurement] = {}
     for group in [[case] for case in cases] if words.in_turn else [cases]:
         with ExitStack() as running:
             started = {

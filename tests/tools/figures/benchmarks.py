@@ -82,7 +82,7 @@ def resources() -> str:
     ours, stock = _both()
     rows = []
     for is_mixed, sizes in ((False, (1, 10, 100)), (False, (500,)), (True, (10, 100)), (True, (500,))):
-        found: dict[tuple[int, str], together.Deployment] = {}
+        found: dict[tuple[int, str], together.Measurement] = {}
         for group in ([ours], [stock]) if 500 in sizes else ([ours, stock],):
             with ExitStack() as running:
                 peers = stock if is_mixed else None
