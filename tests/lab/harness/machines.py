@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -122,15 +122,6 @@ class Machine:
     def unblock(self, other: Machine) -> None:
         self._ip(f"neighbour delete {other.address} dev eth0")
 
-    @contextmanager
-    def stalling(self, port: int) -> Iterator[None]:
-        """Drop what it sends to this port of any machine. For a client's port, that stalls a single connection."""
-        self._ip(f"rule add ipproto tcp dport {port} blackhole")
-        try:
-            yield
-        finally:
-            self._ip(f"rule delete ipproto tcp dport {port} blackhole")
-
     def has_address(self, address: str) -> bool:
         words = ["ip", "-n", self.namespace, "address", "show", "to", address]
         return bool(subprocess.run(words, capture_output=True, check=True).stdout)
@@ -165,6 +156,22 @@ class Machine:
 
     def _ip(self, words: str) -> None:
         _ip(f"-n {self.namespace} {words}")
+
+
+def cut_links(side: Sequence[Machine], machines: Iterable[Machine]) -> None:
+    """Partition `side` from the rest of `machines`, in both directions."""
+    for source, target in _links(side, machines):
+        source.block(target)
+
+
+def restore_links(side: Sequence[Machine], machines: Iterable[Machine]) -> None:
+    for source, target in _links(side, machines):
+        source.unblock(target)
+
+
+def _links(side: Sequence[Machine], machines: Iterable[Machine]) -> list[tuple[Machine, Machine]]:
+    others = [one for one in machines if one not in side]
+    return [link for one in side for other in others for link in ((one, other), (other, one))]
 
 
 def bridge() -> str:
