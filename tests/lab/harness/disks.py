@@ -94,8 +94,11 @@ class Volume:
         self._unmount()
         self._mount()
         cuts = {}
-        for path, (before, end) in self._cached.items():
-            with suppress(OSError):  # it is gone, or the disk is full
+        # Of the names of a file, the last is the one in a subdirectory: the server's own, and not a link of ``serve``.
+        names = {cached.about.st_ino: path for path, cached in self._cached.items() if path.exists()}
+        for path in names.values():
+            before, end = self._cached[path]
+            with suppress(OSError):  # the disk is full
                 after = path.stat()
                 if after.st_ino == before.st_ino and (unflushed := before.st_size - after.st_size) > 0:
                     is_prefix = unflushed <= len(end) and path.read_bytes().endswith(end[:-unflushed])

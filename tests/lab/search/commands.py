@@ -51,7 +51,10 @@ class Grammar:
         data_type = rng.choice(self.types)
         group = GENERIC if rng.random() < 0.1 else data_type
         command = rng.choice(self._commands[group, is_write])
-        return command.name, [*command.name.split("|"), *_words(command.arguments, data_type, rng)]
+        words = [*command.name.split("|"), *_words(command.arguments, data_type, rng)]
+        if command.name == "bitfield":  # one that fails by OVERFLOW FAIL creates its key, and no server replicates that
+            words = ["SAT" if word == "FAIL" else word for word in words]
+        return command.name, words
 
 
 def _words(arguments: list[Any], data_type: str, rng: Random) -> Iterator[object]:

@@ -67,12 +67,12 @@ class Player:
         with self.clients.running():
             self._judge(self._recover())  # so that even an idle first round has something to lose
             for number, one in enumerate(self.day.rounds, 1):
-                self.timeline.note(f"ROUND {number}: {one.load} clients; the master is on {self.master}")
-                if self.outcome.findings or not self._play_round(one):
+                if self.outcome.findings or not self._play_round(number, one):
                     break
 
-    def _play_round(self, one: Round) -> bool:
+    def _play_round(self, number: int, one: Round) -> bool:
         """Returns whether the deployment has recovered."""
+        self.timeline.note(f"ROUND {number}: {one.load} clients; the master is on {self.master}")
         self.outcome.totals["rounds"] += 1
         self.hardware.replaced.clear()
         self._set_load(one.load)

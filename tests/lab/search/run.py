@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -93,7 +94,8 @@ def _days(options: argparse.Namespace) -> Iterator[Day]:
 
 
 def _search(options: argparse.Namespace, by_server: dict[str, Programs]) -> Iterator[Outcome]:
-    """Ctrl-C ends the days that are running, without a result."""
+    """Ctrl-C or SIGTERM ends the days that are running, without a result."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     days, began_s, running = _days(options), time.monotonic(), dict[Future[Outcome], Path]()
     processes: list[subprocess.Popen[bytes]] = []
     print(f"The logs are in {options.logs}. Each day takes a few minutes.", flush=True)
