@@ -65,21 +65,6 @@ DURABLE_DAYS: Final = {
     ),
 }
 """The rows of each table, with the pattern that finds the figure."""
-HISTORY: Final = (
-    "rounds; faults",
-    "acknowledged writes",
-    "acknowledged writes lost",
-    "confirmed writes",
-    "confirmed writes lost",
-    "rounds that lost confirmed writes",
-    "rounds with two writable masters",
-    "the same after a master woke up partitioned",
-    "time without writes in a round: median, mean, worst",
-    "rounds without recovery after the repair",
-    "rounds in which only `rescue` could have failed over",
-    "lost writes that a surviving server process had",
-    "of these, in a salvage file",
-)
 
 
 def _output(command: str) -> str:
@@ -155,11 +140,10 @@ def durable_days(seed: int) -> str:
 
 
 def history(seed: int) -> str:
-    """The history checker, on all sides."""
-    _, _, *lines = _table_in(_output(f"tests.lab history --seed {seed} --rounds 6 --sides stock default durable"))
-    cells = {row[0]: row[:0:-1] for row in ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)}
-    head = (f"seed {seed}", "Redis Sentinel", "drop-in or available", "durable")
-    return table(head, ((name, *cells[name]) for name in HISTORY))
+    """The same days of the search, in three set-ups."""
+    days = f"--seed {seed} --days 4 --rounds 5 --jobs 4 --hosts 3 --setup stock available durable"
+    _, _, *rows = _found(r"(?m)((?:^\|.*\n)+)", _output(f"tests.lab search {days}")).splitlines()
+    return "\n".join([table((f"seed {seed}", "Redis Sentinel", "available", "durable"), ()), *rows])
 
 
 def size() -> str:
