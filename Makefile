@@ -58,8 +58,10 @@ check: $(VENV)/.dev-ready
 	$(BIN)/lint-imports
 
 SECONDS ?= 600
+# Half of the seeds run the defaults of init, unless ARGS chooses other deployments.
+HALF = $(if $(filter --full --profile%,$(ARGS)),,--half-defaults)
 soak: $(VENV)/.dev-ready
-	@$(BIN)/trio-sentinel simulate --coverage --jobs $(JOBS) $(if $(SEEDS),--seeds $(SEEDS),--seconds $(SECONDS)) $(ARGS)
+	@$(BIN)/trio-sentinel simulate --coverage $(HALF) --jobs $(JOBS) $(if $(SEEDS),--seeds $(SEEDS),--seconds $(SECONDS)) $(ARGS)
 
 bench: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.tools.bench $(ARGS)

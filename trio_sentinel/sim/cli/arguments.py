@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-from trio_sentinel.model.settings import HOST_AFTER_S
+from trio_sentinel.model.settings import HOST_AFTER_S, LONGEST_NOTICE_S
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 from trio_sentinel.sim.search.options import MEMBERS, Options, parse
@@ -128,6 +128,8 @@ _LIMITS: dict[str, Callable[..., bool]] = {
     **dict.fromkeys(("latency_ms", "save_ms", "resync_ms"), _is_span),
     **dict.fromkeys(("backlog_writes", "faults_ms", "stable_ms", "pings_a_second"), lambda number: number >= 0),
     **dict.fromkeys(("backlog_ttl_ms", "dump_ms", "cutover_ms"), lambda number: number >= 0),
+    **dict.fromkeys(("data_bytes", "fsync_ms"), lambda number: number >= 0),
+    "notice_ms": lambda ms: 0 <= ms / 1000 <= LONGEST_NOTICE_S,
     "host_after_ms": lambda ms: ms == 0 or HOST_AFTER_S[0] <= ms / 1000 <= HOST_AFTER_S[1],
     "keys": lambda ends: 1 <= ends[0] <= ends[1],
     "persistence": lambda modes: bool(modes) and set(modes) <= {mode.value for mode in Persistence},

@@ -63,6 +63,8 @@ def _run(args: argparse.Namespace) -> int:
             simulation = full_simulation() if args.full else FAST_SIMULATION
             if args.profile is not None:
                 simulation = simulation.with_profile(args.profile)
+            if args.half_defaults:
+                simulation = simulation.with_half_defaults()
             if args.appendfsync is not None:
                 simulation = simulation.with_appendfsync(args.appendfsync)
             if args.against_stock:
@@ -94,7 +96,7 @@ ONLY_WITH: dict[str, tuple[str, ...]] = {
 NOT_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay", "schedule")),
     **dict.fromkeys(("no_shrink", "coverage", "json"), MODES),
-    **dict.fromkeys(("profile", "against_stock", "paired_days"), ("config", "replay", "schedule")),
+    **dict.fromkeys(("profile", "half_defaults", "against_stock", "paired_days"), ("config", "replay", "schedule")),
     "full": ("config", "schedule"),
 }
 
@@ -125,9 +127,12 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "against_stock", "last", "details"):
         if {"save", option} <= given:
             parser.error(f"argument --save: not allowed with {_option(option)}")
+    for option in ("full", "profile", "against_stock", "paired_days", "save"):
+        if {"half_defaults", option} <= given:
+            parser.error(f"argument --half-defaults: not allowed with {_option(option)}")
     if "save" in given and len(set(args.paired_days or ())) > 1:
         parser.error("argument --save: give --paired-days only one set-up")
-    of_init = ("init", "relay", "available")
+    of_init = ("init", "relay", "available", "defaults")
     for option, profiles in (("full", ("serve", *of_init)), ("against_stock", of_init)):
         if args.profile in profiles and option in given:
             parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
@@ -201,8 +206,10 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         choices=PROFILES,
         help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, "
         "host faults in the durable set-up, those behind the relay with host_after and without the wait for the fence, "
-        "or host faults in the available set-up (default: each seed picks mixed, servers or init); also with --seed",
+        "host faults in the available set-up, or the durable set-up exactly as init writes it (default: each seed "
+        "picks mixed, servers or init); also with --seed",
     )
+    add("--half-defaults", action="store_true", help="give every even seed the profile defaults; also with --seed")
     add(
         "--appendfsync",
         choices=tuple(APPENDFSYNC),

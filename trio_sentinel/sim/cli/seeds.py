@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 
 from trio_sentinel.sim.cli.arguments import INTERRUPTED, ctrl_c_from_trio
-from trio_sentinel.sim.cli.excuses import as_json, show_excuses
+from trio_sentinel.sim.cli.excuses import as_json, show_excuses, show_groups
 from trio_sentinel.sim.cli.losses import show_comparison, show_losses
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.timelines import timeline
@@ -21,6 +21,7 @@ from trio_sentinel.sim.search.report import Report, exemptions, past_findings
 from trio_sentinel.sim.search.runs import run_catching
 from trio_sentinel.sim.search.shrinking import shortened
 from trio_sentinel.sim.search.soaks import Simulation, Totals, shorten_findings, soak
+from trio_sentinel.sim.search.triage import group_of
 from trio_sentinel.terminal import counted
 
 FOUND = 1
@@ -174,7 +175,8 @@ def _command(args: argparse.Namespace) -> str:
 
 def _seed_command(args: argparse.Namespace) -> str:
     chosen = {"profile": args.profile, "appendfsync": args.appendfsync}
-    return _command(args) + "".join(f" --{name} {value}" for name, value in chosen.items() if value is not None)
+    command = _command(args) + " --half-defaults" * args.half_defaults
+    return command + "".join(f" --{name} {value}" for name, value in chosen.items() if value is not None)
 
 
 def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Namespace, screen: Screen) -> None:
@@ -243,6 +245,7 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
             screen.say(f"  {runs:>6,}  {reason}")
     every = counted(totals.runs, "run")
     if totals.findings:
+        show_groups(((group_of(one), one.options.seed) for one in totals.findings), screen)
         screen.say("")
         screen.note(f"Failed seeds: {' '.join(map(str, sorted(one.options.seed for one in totals.findings)))}")
         screen.verdict(False, f"a property was violated in {len(totals.findings):,} of {every}")

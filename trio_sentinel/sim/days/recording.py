@@ -18,7 +18,6 @@ from trio_sentinel.sim.days.faults import all_hosts, links, lone_sentinels, name
 from trio_sentinel.sim.days.saved import OPTIONS, PLAIN, SavedDay
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.fast.following_client import add_following_client
-from trio_sentinel.sim.fast.hardware import INSTANT
 from trio_sentinel.sim.fast.persistence import Dump
 from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.fast.world import World
@@ -32,6 +31,7 @@ RECORDED: Final = frozenset(
         *("death in synchronisation", "cold start", "replica restarts as master", "master restarts with older data"),
         *("long load", "process crash", "reboot", "power failure", "crash sentinel", "power off sentinel"),
         *("freeze sentinel", "isolate host", "brief partition", "partition", "full listen queue", "operator failover"),
+        "host death",
     }
 )
 """The faults whose effects a day can express. Of any other, it has at most the restarts and the isolated hosts."""
@@ -61,7 +61,15 @@ def record(options: Options) -> tuple[SavedDay, list[str]]:
     if options.is_recommended:
         set_up, kept = "durable" if options.durable else "available", evolve(kept, shares_hosts=True, durable=0)
     faults = tuple(recorder.faults(2 * WARM_UP_MS if options.durable else WARM_UP_MS))
-    day = Day(options=kept, hardware=INSTANT, faults=faults, has_second_client=True, is_new=True, is_exact=True)
+    day = Day(
+        options=kept,
+        hardware=options.hardware,
+        faults=faults,
+        has_second_client=True,
+        is_new=True,
+        is_exact=True,
+        shares_disk=options.fsync_ms > 0,
+    )
     return SavedDay(day=day, set_up=set_up), left_out
 
 

@@ -30,9 +30,9 @@ PLAIN: Final = Options(
 """The deployment of a file without ``[options]``. Saved files rely on it, so it does not follow ``init``."""
 _NOT_SAVED: Final = (
     *("profile", "serve", "masters", "named", "cutover_ms", "weights", "skipped_faults"),
-    *("pause_ms", "faults_ms", "stable_ms", "quiet_ms", "lasting"),
+    *("pause_ms", "faults_ms", "stable_ms", "quiet_ms", "lasting", "data_bytes", "fsync_ms"),
 )
-"""These follow from the set-up, or only steer the random faults of a profile."""
+"""These follow from the set-up or ``[hardware]``, or only steer the random faults of a profile."""
 OPTIONS: Final = tuple(one.name for one in fields(Options) if one.name not in _NOT_SAVED)
 _DAY: Final = tuple(one.name for one in fields(Day) if one.name not in ("options", "hardware", "faults", "variant"))
 _HARDWARE: Final = tuple(one.name for one in fields(Hardware))

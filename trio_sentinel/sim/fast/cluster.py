@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from attrs import define, frozen
+from attrs import Factory, define, frozen
 
 from trio_sentinel.model.events import Event, FailoverStarted, MasterSwitched, TiltEntered
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings
@@ -69,11 +69,23 @@ class Writer:
     last_ok_at_ms: int = 0
     longest_gap_ms: int = 0
     host: str = "10.0.9.1"
+    idle_until_ms: int = 0
+    rested_at_ms: list[int] = Factory(list)
+    """The times of the writes that it has left out."""
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it sends nothing for now."""
+        return self.cluster.world.now_ms < self.idle_until_ms
 
     def run(self) -> None:
         """Write once, and plan the next time."""
         world = self.cluster.world
         world.after(self.period_ms, self.run)
+        if self.is_idle:
+            self.last_ok_at_ms = min(self.last_ok_at_ms + self.period_ms, world.now_ms)  # this is no downtime
+            self.rested_at_ms.append(world.now_ms)
+            return
         address = self._address()
         server = None if address is None else self.cluster.servers.get(address)
         if server is None:

@@ -67,7 +67,7 @@ class RelayedWriter(Writer):
     def run(self) -> None:
         """Write and read once, and plan the next time."""
         super().run()
-        for server in self.cluster.servers.values() if self.writes else ():
+        for server in self.cluster.servers.values() if self.writes and not self.is_idle else ():
             if server.writable and self.cluster.network.connects(self.host, server.address.host):
                 Barrier.send(server, partial(self._check_read, server, server.data, self.writes[-1]))
 

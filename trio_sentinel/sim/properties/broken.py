@@ -35,6 +35,8 @@ class Judgements:
     """How often each property was judged."""
     abstained: Counter[tuple[int | str, str]] = Factory(Counter)
     """How often a check had a case before it and did not judge it, by property and reason."""
+    broken: set[int | str] = Factory(set)
+    """The properties that did not hold."""
     on_broken: Callable[[Broken], None] | None = None
     """Gets a broken property in place of the caller of `require`, so that the run continues."""
     has_continued: bool = False
@@ -61,6 +63,8 @@ def require(fact: bool, number: int | str, what: str) -> None:
         judgements.judged[number] += 1
     if fact:
         return
+    if judgements is not None:
+        judgements.broken.add(number)
     if judgements is None or judgements.on_broken is None:
         raise Broken(number, what)
     judgements.has_continued = True

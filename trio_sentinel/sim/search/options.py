@@ -13,14 +13,16 @@ from typing import Any, Literal, TypeAlias, get_args
 from attrs import evolve, field, fields, frozen, validators
 
 from trio_sentinel.arguments import checked
+from trio_sentinel.haproxy import NOTICE_S
 from trio_sentinel.model.conversion import Seed
 from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
+from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay", "available"]
+Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay", "available", "defaults"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
-DURABLE_PROFILES: tuple[Profile, ...] = ("durable", "init", "relay")
+DURABLE_PROFILES: tuple[Profile, ...] = ("durable", "init", "relay", "defaults")
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
 INIT_SHARE = 0.1
@@ -101,6 +103,12 @@ LATER_FAULTS = {
     "power failure": 0.0,
     "late command": 0.0,
     "older files": 0.0,
+    "host death": 0.0,
+    "rebuilt host": 0.0,
+    "slow host disk": 0.0,
+    "rewrite": 0.0,
+    "idle clients": 0.0,
+    "partitioned switchover": 0.0,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
@@ -173,6 +181,12 @@ RELAY_FAULTS = {
     "late command": 0.2,
 }
 """How many runs of the profile "relay" have these faults, in addition to those of "init"."""
+DEFAULTS_FAULTS = {
+    **dict.fromkeys(("idle clients", "partitioned switchover"), 0.5),
+    **dict.fromkeys(("host death", "rebuilt host", "slow host disk", "rewrite"), 0.3),
+    **dict.fromkeys(("brief partition", "late command", "operator switchover"), 0.15),
+}
+"""The same for the profile "defaults"."""
 
 
 @frozen(kw_only=True)
@@ -235,6 +249,11 @@ class Options:
     waits_for_fence: bool = True
     relayed: bool = False
     """Whether clients go through the relay of ``serve``."""
+    notice_ms: int = 0
+    """``[balancers] notice``"""
+    data_bytes: int = 0
+    fsync_ms: int = 0
+    """These two are the `Hardware` of every host."""
     durable: int = 0
     """How many replicas must confirm a write in durable mode. 0: it is off."""
     serve: bool = False
@@ -253,6 +272,11 @@ class Options:
     """The kind of each sentinel: `ours`, `redis 7` or `valkey 9`. Sentinels without an entry are ours."""
 
     @property
+    def hardware(self) -> Hardware:
+        """That of a host without faults."""
+        return Hardware(data_bytes=self.data_bytes, fsync_ms=self.fsync_ms)
+
+    @property
     def mixed(self) -> bool:
         """Whether a stock sentinel is among them."""
         return any(member != OURS for member in self.members)
@@ -264,9 +288,9 @@ class Options:
 
     @property
     def proven(self) -> bool:
-        """Whether sentinels must authenticate: in runs with unauthenticated peers, except those with stock
-        sentinels."""
-        return not self.mixed and any(name == "stranger" for name, _ in self.weights)
+        """Whether sentinels must authenticate: with the defaults of ``init``, and in runs with unauthenticated peers,
+        except those with stock sentinels."""
+        return not self.mixed and (self.profile == "defaults" or "stranger" in dict(self.weights))
 
     @property
     def text(self) -> str:
@@ -298,6 +322,8 @@ def draw(seed: Seed, profile: Profile | None = None) -> Options:
         return _as_init_sets_up(seed)
     if profile == "relay":
         return _with_relay(_as_init_sets_up(seed))
+    if profile == "defaults":
+        return _with_all_defaults(_as_init_sets_up(seed))
     if profile == "available":
         return evolve(_as_init_sets_up(seed), profile=profile, durable=0, dump_ms=APPENDFSYNC["everysec"])
     if profile == "serve":
@@ -425,6 +451,24 @@ def _with_relay(options: Options) -> Options:
         waits_for_fence=False,
         pings_a_second=PINGS_A_SECOND,
         weights=tuple((dict(options.weights) | more).items()),
+    )
+
+
+def _with_all_defaults(options: Options) -> Options:
+    """The same with everything else that ``init`` enables, on disks that take time. Every run has a quiet period, in
+    which a dead host stays dead."""
+    rng = random.Random(f"defaults {options.seed}")
+    more = {name: rng.choice((1, 2, 5)) for name, share in DEFAULTS_FAULTS.items() if rng.random() < share}
+    return evolve(
+        options,
+        profile="defaults",
+        relayed=True,
+        notice_ms=round(1000 * NOTICE_S),
+        pings_a_second=PINGS_A_SECOND,
+        data_bytes=rng.choice((10**5, 10**7, 10**8)),
+        fsync_ms=rng.choice((1, 1, 10, 50)),
+        weights=tuple((dict(options.weights) | more).items()),
+        quiet_ms=2 * QUIET_MS,
     )
 
 

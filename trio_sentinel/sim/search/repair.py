@@ -34,7 +34,11 @@ def repair_everything(cluster: Cluster, options: Options) -> None:
     cluster.network.names.heal()
     for address in tuple(cluster.tenants):
         give_back(cluster, address)
+    for writer in cluster.writers.values():
+        writer.idle_until_ms = 0
     for server in cluster.servers.values():
+        if cluster.coverage["fault slow host disk"]:
+            server.hardware = options.hardware
         server.info_lag_ms = 0
         if server.held_at_ms is None:  # else a sentinel has paused it, and relies on that
             server.paused_until_ms = min(server.paused_until_ms, cluster.world.now_ms)

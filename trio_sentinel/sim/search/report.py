@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from heapq import merge
 from itertools import pairwise
 from pathlib import Path
 
@@ -202,7 +203,7 @@ def fill(report: Report, cluster: Cluster) -> None:
     for writer in cluster.writers.values():
         report.acknowledged += len(writer.writes)
         report.longest_gap_ms = max(report.longest_gap_ms, writer.gap_ms)
-        times = (1_000_000, *(write.at_ms for write in writer.writes), cluster.world.now_ms)
+        times = (1_000_000, *merge((one.at_ms for one in writer.writes), writer.rested_at_ms), cluster.world.now_ms)
         report.downtime_ms += sum(end - begin for begin, end in pairwise(times) if end - begin >= OUTAGE_MS)
     if (meter := cluster.network.meter) is not None:
         report.losses, report.foreign_commands = meter.losses(), meter.foreign_commands

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.arguments import checked
 from trio_sentinel.model.conversion import Seed
-from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings, Salvage
+from trio_sentinel.model.settings import Balancers, Detect, ExtraSettings, MasterSettings, Relay, Salvage
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
@@ -29,6 +29,8 @@ from trio_sentinel.sim.stock.state import Flavour
 
 CLIENTS = "10.9.9"
 """The network of the clients. Its first host has two."""
+RELAY = Relay(sentinel_port=29379, ports={"mymaster": 9379})
+"""With this table of ``init``, the sentinels monitor the relays."""
 WARM_UP_MS = 3000
 HELPED_MS = 2000
 """How often a run looks whether all masters are there again."""
@@ -67,6 +69,10 @@ def add_servers(cluster: Cluster, options: Options) -> dict[str, Address]:
         cluster.extras = ExtraSettings(detect=detect)
     if options.relayed:
         cluster.writer_class = RelayedWriter
+    if options.notice_ms:
+        cluster.extras = replace(cluster.extras, balancers=Balancers(notice=options.notice_ms / 1000))
+    if options.profile == "defaults":
+        cluster.extras = replace(cluster.extras, relay=RELAY)
     if options.durable:
         cluster.extras = replace(cluster.extras, durable={"*": options.durable})
     cluster.network.proven = options.proven

@@ -16,6 +16,7 @@ def set_up_servers(cluster: Cluster, options: Options) -> None:
     for server, mode in zip(cluster.servers.values(), cycle(options.persistence)):
         if isinstance(server, ServedServer):
             server.cluster = cluster
+        server.hardware = options.hardware
         server.repl_timeout_ms = options.repl_timeout_ms
         server.old, server.valkey = options.old_servers, options.valkey and not options.old_servers
         server.resync_ms, server.sync_delay_ms = options.resync_ms, options.sync_delay_ms

@@ -6,7 +6,7 @@ import gc
 import itertools
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from importlib.util import find_spec
@@ -183,9 +183,18 @@ class Simulation:
         """The same simulation, in which every seed has this profile."""
         return evolve(self, draw=partial(self.draw, profile=profile), sure=())  # type: ignore[call-arg]
 
+    def with_half_defaults(self) -> Simulation:
+        """The same simulation, in which every even seed has the profile "defaults"."""
+        halves = self.with_profile("defaults").draw, self.draw
+        return evolve(self, draw=partial(_draw_in_turn, halves), long_run=2 * self.long_run)
+
     def with_appendfsync(self, appendfsync: str) -> Simulation:
         """The same simulation, in which the durable set-up has this setting."""
         return evolve(self, draw=partial(_draw_with_appendfsync, self.draw, appendfsync))
+
+
+def _draw_in_turn(draws: Sequence[Callable[[int], Options]], seed: int) -> Options:
+    return draws[seed % len(draws)](seed)
 
 
 def _draw_with_appendfsync(draw: Callable[[int], Options], appendfsync: str, seed: int) -> Options:

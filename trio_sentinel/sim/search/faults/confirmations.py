@@ -11,6 +11,7 @@ from trio_sentinel.sim.search.faults.orders import FORGOTTEN_MS, order
 
 LAG_MS, AWAY_MS = 1000, 3000
 BRIEF_MS = (500, 2500)
+IDLE_MS = (3000, 15_000, 180_000)
 
 
 def lose_confirming_replica(faults: Faults) -> str:
@@ -64,3 +65,11 @@ def hide_master(faults: Faults) -> str:
     blind = faults.rng.sample(sentinels, faults.rng.randint(len(sentinels) // 2 + 1, len(sentinels)))
     pairs = {pair for one in blind for pair in ((one, host), (host, one))}
     return f"{host} from {', '.join(blind)} {cut_pairs(faults, pairs)}"
+
+
+def rest_clients(faults: Faults) -> str:
+    """No client reads or writes, so nothing but the sentinels changes the servers' files."""
+    length_ms = faults.rng.choice(IDLE_MS)
+    for writer in faults.cluster.writers.values():
+        writer.idle_until_ms = faults.world.now_ms + length_ms
+    return f"for {length_ms} ms"

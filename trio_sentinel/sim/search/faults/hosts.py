@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from attrs import evolve
+
 from trio_sentinel.sim.fast.cluster import FakeServer, SimSentinel
+from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.search.faults.context import Faults
+from trio_sentinel.sim.search.faults.sentinels import first_masters, give_new_file
 
 RESTART_MS = (1000, 4000)
 """systemd restarts a unit a second after its exit, and ``serve`` outlives its server by up to three."""
 LOADING_MS = (0, 0, 500, 3000)
+SLOW_FSYNC_MS = (200, 500, 2000)
 POWER_FAILURE = "a host loses its power"
 
 
@@ -46,6 +51,49 @@ def reboot(faults: Faults) -> str:
 def cut_power(faults: Faults) -> str:
     """Hosts lose their power at the same moment, and boot again. Each file is cut at its last fsync."""
     return _take_down(faults, _power_off, 0)
+
+
+def die(faults: Faults) -> str:
+    """One host loses its power, and stays off until the repair. A second would leave no majority to judge."""
+    if faults.cluster.coverage["fault host death"]:
+        return ""
+    server = faults.server()
+    _power_off(faults, server, lambda: None)
+    return server.address.host
+
+
+def rebuild(faults: Faults) -> str:
+    """A host returns with an empty disk and the first files of ``init``. The guarantee covers one such disk."""
+    cluster = faults.cluster
+    if cluster.coverage["fault rebuilt host"]:
+        return ""
+    server, length_ms = faults.server(), faults.rng.choice((500, 3000, 20_000))
+    _power_off(faults, server, partial(_plan_boot, faults, server, length_ms, 0, 0))
+    server.delete_files()
+    if (sentinel := _sentinel_of(faults, server)) is not None:
+        give_new_file(faults, sentinel, first_masters(cluster))
+    return f"{server.address.host} after {length_ms} ms"
+
+
+def slow_down_disks(faults: Faults) -> str:
+    """Each fsync takes long, for the server and the sentinel of a host."""
+    servers, usual, fsync_ms = _chosen(faults), faults.options.hardware, faults.rng.choice(SLOW_FSYNC_MS)
+
+    def equip(hardware: Hardware) -> None:
+        for server in servers:
+            server.hardware, server.touched_at_ms = hardware, faults.world.now_ms
+
+    equip(evolve(usual, fsync_ms=fsync_ms))
+    hosts = ", ".join(one.address.host for one in servers)
+    return hosts and f"{hosts}, {fsync_ms} ms for an fsync, {faults.undo_later(equip, usual)}"
+
+
+def rewrite_files(faults: Faults) -> str:
+    """Servers rewrite their append-only files, which removes the last marker from the incremental file."""
+    servers = [one for one in _chosen(faults) if one.responds and not (one.loading or one.rewrites_aof)]
+    for server in servers:
+        server.rewrite_aof()
+    return ", ".join(one.address.host for one in servers)
 
 
 def _take_down(faults: Faults, stop: Callable[[Faults, FakeServer, Callable[[], None]], None], spread_ms: int) -> str:

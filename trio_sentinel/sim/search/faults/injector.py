@@ -141,5 +141,11 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "process crash": hosts.crash_processes,
     "reboot": hosts.reboot,
     "power failure": hosts.cut_power,
+    "host death": hosts.die,
+    "rebuilt host": hosts.rebuild,
+    "slow host disk": hosts.slow_down_disks,
+    "rewrite": hosts.rewrite_files,
+    "idle clients": confirmations.rest_clients,
+    "partitioned switchover": switchovers.partition_at_a_step,
 }
 """The function of each fault. It returns a text for the reader of the run, or an empty one when nothing happened."""

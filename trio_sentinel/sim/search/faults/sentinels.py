@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, RunId
-from trio_sentinel.sim.fast.cluster import SimSentinel
+from trio_sentinel.sim.fast.cluster import Cluster, SimSentinel
 from trio_sentinel.sim.fast.crash_points import CRASH_POINTS, SAVE_DONE, SAVE_HALF, PlannedCrash
 from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.repair import own_identity
@@ -119,10 +119,15 @@ def write_first_file(faults: Faults) -> str:
         return ""  # a stock sentinel reports the replica there forever
     chosen = sentinels if rng.random() < 0.5 else [rng.choice(sentinels)]
     pause_ms = rng.choice((0, 0, 5000, 15_000))
-    first = {name: address for address, name in reversed(cluster.master_names.items())}
+    first = first_masters(cluster)
     for n, sentinel in enumerate(chosen):
         faults.world.after(1 + n * pause_ms, _write_first_file, faults, sentinel, first)
     return f"{', '.join(one.name for one in chosen)}, {pause_ms} ms apart"
+
+
+def first_masters(cluster: Cluster) -> dict[str, Address]:
+    """Where the masters were at the start."""
+    return {name: address for address, name in reversed(cluster.master_names.items())}
 
 
 def _write_first_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address]) -> None:
@@ -131,8 +136,13 @@ def _write_first_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Ad
 
 
 def _start_with_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address] | None = None) -> None:
-    """`first`: where the masters are by the new file, if not where they were by the old one."""
     sentinel.crash()
+    give_new_file(faults, sentinel, first)
+    sentinel.start()
+
+
+def give_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address] | None) -> None:
+    """For a sentinel that is down. `first`: where the masters are by the new file, if not where they were before."""
     my_id = sentinel.own_id = RunId(faults.cluster.new_id())
     faults.cluster.identities.add(my_id)
     masters = tuple(
@@ -140,4 +150,3 @@ def _start_with_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str,
         for known in sentinel.disk.masters
     )
     sentinel.disk = replace(sentinel.disk, my_id=my_id, current_epoch=0, masters=masters)
-    sentinel.start()

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import itertools
 from contextlib import suppress
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.events import Event
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Origin
 from trio_sentinel.sim.fast.cluster import SimSentinel
@@ -25,6 +27,8 @@ LATE_COMMANDS = (
     fx.WriteMarker,
 )
 LATE_MS = (500, 20_000)
+SWITCHOVER_EVENTS = 40
+"""Three sentinels have at most about this many events in a switchover."""
 
 
 def switchover(faults: Faults, worst: str | None = None) -> str:
@@ -57,6 +61,31 @@ def switchover(faults: Faults, worst: str | None = None) -> str:
 
         when(faults.cluster, paused, strike)
     return f"{name} to {to} at {sentinel.name}" + (f", then a fault during the write pause: {worst}" if worst else "")
+
+
+def partition_at_a_step(faults: Faults) -> str:
+    """A switchover, and a partition at one of the next events of any sentinel. It cuts one host off from one other or
+    from all, in one direction or in both."""
+    cluster, rng = faults.cluster, faults.rng
+    step, delay_ms, seen = rng.randrange(SWITCHOVER_EVENTS), rng.choice((0, 0, 1, 3)), itertools.count()
+    host = faults.server().address.host
+    others = [one for one in faults.hosts() if one != host]
+    outgoing = {(host, one) for one in rng.sample(others, rng.choice((1, len(others))))}
+    incoming = {(there, here) for here, there in outgoing}
+    pairs = rng.choice((outgoing, incoming, outgoing | incoming, outgoing | incoming))
+
+    def cut(event: str) -> None:
+        if not cluster.is_repaired:
+            cluster.coverage[f"a partition at {event}"] += 1
+            links = ", ".join(f"{here} to {there}" for here, there in sorted(pairs))
+            cluster.note(f"partition at {event}: {links} {cut_pairs(faults, pairs)}")
+
+    def hear(_: SimSentinel, event: Event) -> None:
+        if next(seen) == step:
+            faults.world.after(delay_ms, cut, type(event).__name__)
+
+    cluster.subscribers.append(hear)
+    return switchover(faults, worst="")
 
 
 def delay_command(faults: Faults) -> str:
