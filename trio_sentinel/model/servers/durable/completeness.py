@@ -7,7 +7,7 @@ has no offset. Where such a file counts, all servers are first placed by their m
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from trio_sentinel.model.servers.durable import rule
@@ -107,13 +107,21 @@ def compare(
     has_recent = any(one.is_master or one.evidence is Evidence.KEPT_RUNNING for one in ranges)
     if UNKNOWN in contenders.values() and not (has_recent or rule.risks_only_last_second(holders, replicas)):
         return Comparison()
-    # A snapshot may be of any age, and so may a marker while no sentinel runs. But if every file is counted, a
-    # contender has at least as many bytes of the stream after that marker as any file has of writes.
-    are_counted = all(its.is_bounded for its in contenders.values())
-    odds = {
-        one: (one.evidence if are_counted or one.evidence is not Evidence.RECONNECTED else Evidence.NONE, its.low)
-        for one, its in contenders.items()
-    }
-    likeliest = [one for one in contenders if odds[one] == max(odds.values())]
+    likeliest = _likeliest(contenders, trusts_snapshots=False)
+    # A snapshot may be of any age, and so may a marker while no sentinel runs. But a contender has at least as many
+    # bytes of the stream after that marker as a counted file has of writes, so it is a better guess than that file.
+    if all(its.is_bounded for one, its in contenders.items() if one in likeliest or not one.is_file):
+        likeliest = _likeliest(contenders, trusts_snapshots=True)
     doubt = Range(ranges[likeliest[0]].low, max(its.high for its in contenders.values()))
-    return Comparison(settled([one for one in likeliest if one.is_master] or likeliest), list(contenders), doubt.bytes)
+    return Comparison(settled(likeliest), list(contenders), doubt.bytes)
+
+
+def _likeliest(contenders: Mapping[Copy, Range], *, trusts_snapshots: bool) -> list[Copy]:
+    """Those that can lack least. The master wins a tie."""
+
+    def odds(one: Copy) -> tuple[Evidence, tuple[int, ...], bool]:
+        counts = trusts_snapshots or one.evidence is not Evidence.RECONNECTED
+        return one.evidence if counts else Evidence.NONE, contenders[one].low, one.is_master
+
+    best = max(map(odds, contenders))
+    return [one for one in contenders if odds(one) == best]
