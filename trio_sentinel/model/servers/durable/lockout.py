@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
@@ -48,3 +49,12 @@ def has_locked_out(s: Situation, observed: ServerObservation) -> bool:
     """Whether that was recently so. An election detaches the replicas, and then nothing else shows it."""
     at_ms = observed.durability.locked_out_at_ms
     return at_ms is not None and s.now_ms - at_ms < REMEMBERED_MS
+
+
+def is_reached_only_locally(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether no other host is known to reach a server. A connection within its own host passes no firewall, so it does
+    not show that replicas could connect."""
+    if not (master.peers and observed.local_host and s.state.same_host(observed.local_host, observed.address.host)):
+        return False
+    could_be_reported = s.now_ms - observed.durability.seen_at_ms >= membership.INFORMED_MS
+    return could_be_reported and observed.address not in membership.reached_by_peers(s, master, since_ms=0)
