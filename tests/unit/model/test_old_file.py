@@ -380,7 +380,6 @@ def started_during_import(config_epoch: int = 0) -> Given:
     return kit
 
 
-@pytest.mark.xfail(strict=True, reason="after any failover, only the ledger shows that the master was empty")
 def test_a_sentinel_without_state_does_not_mark_an_importing_master_as_down() -> None:
     kit = started_during_import(config_epoch=1)
     kit.hear(i.SettingHeard(kit.master.link(), TITLE_SETTING, " before-import="))

@@ -28,8 +28,18 @@ def copies_outside_server(s: Situation, master: Master) -> bool:
     if master.role is not Role.REPLICA:
         return False
     observed = s.server(master)
-    has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
+    # An epoch shows only that some failover has happened. The title shows that an import has begun since.
+    is_recorded = observed.notes.before_import is not None and bool(observed.master_port)
+    has_never_led = not (master.ledger.entries or observed.was_leading) and (is_recorded or not master.config_epoch)
     return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
+
+
+def needs_title(s: Situation, master: Master) -> bool:
+    """Whether the master's title can show an import, or the stage of one."""
+    observed = s.server(master)
+    is_unknown = master.role is Role.REPLICA and not (master.ledger.entries or observed.was_leading)
+    may_import = is_unknown and bool(observed.master_port) and _follows_an_outsider(s, master)
+    return may_import or copies_outside_server(s, master)
 
 
 def blockers(s: Situation, master: Master) -> Iterator[Reason]:

@@ -23,5 +23,5 @@ def ask(s: Situation, master: Master, observed: ServerObservation, effects: list
     is_redirected = observed.is_configured_master and observed.master_link_down_ms == NEVER_SYNCED_MS
     if is_redirected and observed.master_port and master.ledger.is_empty:  # see ``servers/imports.py``
         effects.append(ReadSettings(observed.link, (LINK_STATE,)))
-    elif observed.is_in_import or (observed.is_configured_master and imports.copies_outside_server(s, master)):
+    elif observed.is_in_import or (observed.is_configured_master and imports.needs_title(s, master)):
         effects.append(ReadSettings(observed.link, ()))  # its title tells of a cutover
