@@ -32,7 +32,8 @@ from trio_sentinel.terminal import counted
 PROMISES: Final = {
     "flushed": "They survive failovers, and a power failure of all hosts.",
     "last-seconds": "They survive failovers. A power failure can lose the last seconds: not every server flushes.",
-    "memory": "They can be lost if more than {w} of the servers restart: some lack serve or a usable append-only file.",
+    "memory": "They can be lost if more than {w} of the servers restart: some lack serve or a usable append-only file. "
+    "A restart can also need trio-sentinel rescue.",
 }
 SHOWN_WHOLE: Final = 10
 """Up to this many masters are shown with all their servers."""

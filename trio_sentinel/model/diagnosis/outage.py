@@ -260,7 +260,7 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
         if s.confirmations(master) and (retired := choice.expected(s, master).forgettable):
             forget = [step(Step.ELSE_FORGET, master=master.name, address=shown(s.state, one)) for one in retired]
             return diagnosis(cause, found, joined([*forget, *resume]) if found.needs_operator else None)
-        if cause.code == Code.MISSING_REPLICA.code:
+        if cause.code == Code.MISSING_REPLICA.code and "rewritten" not in cause.fields:
             cause = because(Code.HOLDERS_AWAY, servers=servers)
         if not master.replicas:
             return diagnosis(cause, found, steps.step_of(cause))

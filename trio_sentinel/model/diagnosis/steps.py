@@ -10,7 +10,8 @@ from msgspec import Struct
 
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Reason, hint_about, listed, noted
-from trio_sentinel.model.reasons.wording import Note, Step
+from trio_sentinel.model.reasons.wording import ATTACH, Note, Step
+from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.durable import holders
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -92,6 +93,8 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     hangs = observed.command.opening and s.now_ms - (observed.command.wanted_at_ms or 0) > REFUSED_WITHIN_MS
     if observed.durability.refuses_connections and not (observed.command.open or hangs):
         return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""
+    if observed.foreign_reason and address != master.current_address:
+        return Step.ATTACH_STRANGER, ATTACH.format_map(identity.foreign_server(s, master, address).fields)
     if observed.foreign_reason:
         return Step.EVICT_STRANGER, ""
     if observed.refuses_login or observed.denied_commands:

@@ -24,6 +24,7 @@ _SECRET: Final = (
     "Give all sentinels the same shared secret. To compare fingerprints, run trio-sentinel check FILE on each host")
 _THEY_RUN: Final = "The process is running: check the network and firewalls between these hosts"
 _ANNOUNCE: Final = "Use an address that all hosts can reach: "
+ATTACH: Final = "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}"
 _LOOPBACK: Final = "It is announced as {address}, a loopback address that other hosts cannot reach"
 _LOWER: Final = " on all sentinels: SENTINEL SET {master} quorum {majority}"
 _SEE_AS_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
@@ -356,7 +357,7 @@ class Code(enum.Enum):
     FOREIGN_SERVER = ("foreign-server",
         "{who} does not belong to this master, and is left alone: {evidence}",
         "If it belongs to another deployment, no action is needed. If it is yours and its data may be deleted: "
-        "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
+        + ATTACH)
     MASTER_ALIVE = ("master-alive",
         "It is not in sync" + _ALIVE, "Give the sentinels the master's password: " + _AUTH_PASS)
     SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
@@ -1047,6 +1048,9 @@ class Step(enum.Enum):
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
+    ATTACH_STRANGER = (
+        "Find out which server took over {servers}, and start yours there. If it is yours and its data may be deleted, "
+        "{remedy} attaches it",)
     RECONNECT = ("Reconnect {servers} to the master: check its log, its masterauth, and the network to {master}",)
     CHECK_LINK = (
         "The sentinels make {servers} reconnect. If this lasts, check the load there, and the firewalls and NAT on the "
