@@ -246,6 +246,8 @@ def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
     if standing.failing_over or standing.paused:
         return False
     complete = all(one.has_keys and not one.loading for one in standing.replicas)
+    if any(one.has_keys is False for one in standing.replicas):
+        ahead = [one for one in ahead if one.answers]  # a sentinel reports a dead one as linked until it marks it down
     if not complete and not any(is_in_sync(standing, one) and one.is_eligible and not one.loading for one in ahead):
         return False
     return not standing.is_stock or standing.down_after_ms - standing.silent_s * 1000 > FORCED_MS

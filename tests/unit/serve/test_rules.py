@@ -353,3 +353,9 @@ def test_each_field_of_info_is_read(info: dict[str, str], changes: dict) -> None
 def test_a_link_counts_only_while_the_sentinel_reaches_the_replica(flags, status, down_ms, expected: Replica) -> None:
     fields = {"ip": OTHER.host, "port": "6379", "flags": flags, "slave-repl-offset": "100"}
     assert replica_of_sentinel(fields | {"master-link-status": status, "master-link-down-time": down_ms}) == expected
+
+
+def test_next_to_an_empty_replica_a_failover_is_forced_only_for_one_that_answers() -> None:
+    silent, empty = evolve(FOLLOWED, answers=False, has_keys=None), evolve(STARTED, has_keys=False)
+    assert may_force(Standing(address=MASTER, replicas=(silent, STARTED)), [silent])
+    assert not may_force(Standing(address=MASTER, replicas=(silent, empty)), [silent])
