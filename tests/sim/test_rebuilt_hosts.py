@@ -14,6 +14,7 @@ from trio_sentinel.serve import rules
 from trio_sentinel.serve.provenance import Claim
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast import guard, serve
+from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.persistence import Persistence
 
 pytestmark = pytest.mark.slow
@@ -225,3 +226,37 @@ def test_the_only_copy_is_kept_if_its_host_had_the_master(durable, is_sentinel_l
         site.advance(3)
     site.boot(2, wait_s=120)
     assert site.copies()[2]
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_a_replica_that_was_partitioned_right_after_a_switchover_may_succeed_that_master(has_bug, monkeypatch) -> None:
+    """It has all the data, but has not read the new provenance."""
+    if has_bug:
+        monkeypatch.setattr("trio_sentinel.serve.provenance.FOLLOWING_LAG_S", 60)
+    site = Site(1)
+    old, _, new = servers(site)
+    site.power_off(1)
+    site.advance(15)
+    site._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, site.name, new.address, 9000, Origin()))
+    while not (old.master == new.address and old.link_up):
+        site.advance(0.001)
+    site.cluster.cut.add((old.address.host, new.address.host))
+    site.advance(8)
+    assert old.data.contains(new.data)
+    assert (provenance.conflict(new.guard.reported, old.guard.reported) is not None) is has_bug
+
+
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="the rule does not use the votes to exclude a successor")
+def test_the_masters_flushed_file_is_enough_next_to_a_replica_that_crashed_in_a_resynchronisation() -> None:
+    site = Site(1)
+    master, replica, _ = servers(site)
+    site.power_off(2)
+    replica.hardware = Hardware(data_bytes=10**8)
+    site.kill(replica.address)
+    site.restart(replica.address)
+    site.advance_until(lambda: replica.rewrites_aof)
+    for step in (site.kill, site.restart):
+        step(master.address)
+        step(replica.address)
+    site.advance(60)
+    assert master.accepts_writes

@@ -9,6 +9,7 @@ has passed it, the files are therefore pinned (``pinned_files.py``).
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple, NoReturn
@@ -289,9 +290,10 @@ async def _is_importing(session: Session) -> bool:
 
 
 def _is_followed(info: Fields) -> bool:
-    """Whether a replica has acknowledged some of this master's stream."""
+    """Whether a replica has recently acknowledged some of this master's stream."""
     replicas = (str(line) for name, line in info.items() if name.startswith("slave") and name[5:].isdecimal())
-    return any("state=online" in line and ",offset=0," not in line for line in replicas)
+    lags = (re.search(r",lag=([0-9]+)", one) for one in replicas if "state=online" in one and ",offset=0," not in one)
+    return any(lag is None or int(lag[1]) <= provenance.FOLLOWING_LAG_S for lag in lags)
 
 
 def _why_detached(master: Address, found: Conflict) -> str:

@@ -19,6 +19,9 @@ from trio_sentinel.model.records.provenance import ID_CHARS, KEPT_PROMOTIONS, UN
 
 SETTLED_US: Final = 5_000_000
 """By then each replica that has followed a master has recorded its provenance."""
+FOLLOWING_LAG_S: Final = 2
+"""A replica with a higher lag does not follow. A master lists it until ``repl-timeout``, but a partition may have kept
+it from reading the provenance."""
 _ID_MODULUS: Final = 65521
 """The largest prime with `ID_CHARS` hex digits, so that a coarse clock gives different IDs too."""
 

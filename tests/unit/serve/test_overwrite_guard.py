@@ -18,7 +18,7 @@ from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.serve import control_files
 from trio_sentinel.serve.control import Exit
 from trio_sentinel.serve.data_files import stop_file
-from trio_sentinel.serve.overwrite_guard import OverwriteGuard
+from trio_sentinel.serve.overwrite_guard import OverwriteGuard, _is_followed
 from trio_sentinel.serve.own_server import OwnServer
 
 OURS, REBUILT = Provenance(100, 5, "aaaa", is_settled=True), Provenance(200)
@@ -239,3 +239,8 @@ async def test_an_empty_server_that_awaits_an_election_is_no_threat_yet(site: Si
     del site.master.info["master_port"]
     await trio.sleep(0.25)
     assert DETACH in site.replica.commands
+
+
+@pytest.mark.parametrize(("lag_s", "follows"), [(2, True), (3, False)])
+def test_a_silent_replica_does_not_settle_a_promotion(lag_s: int, follows: bool) -> None:
+    assert _is_followed({"slave0": f"ip=10.0.0.2,port=6379,state=online,offset=9,lag={lag_s}"}) is follows

@@ -58,7 +58,8 @@ class Guard:
             self.claim = provenance.rescued(self.claim, self._now_us)
         if server.master is None:
             has_copied = server.stream.former is not None and server.stream.former[1] > 1
-            is_followed = any(feed.replica.link_up for feed in server.feeds.values())
+            heard = (server.heard_at_ms.get(at, 0) for at, feed in server.feeds.items() if feed.replica.link_up)
+            is_followed = any((server.world.now_ms - at_ms) // 1000 <= provenance.FOLLOWING_LAG_S for at_ms in heard)
             self.claim = provenance.as_master(
                 self.claim, has_copied=has_copied, is_followed=is_followed, now_us=self._now_us
             )
