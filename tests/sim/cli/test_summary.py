@@ -11,6 +11,7 @@ from attrs import evolve
 from trio_sentinel.sim.cli import command
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.report import Report
+from trio_sentinel.sim.search.triage import LOSS, OUTAGE
 
 SEARCH = ["--seeds", "1..3", "--jobs", "1", "--no-shrink", "--plain"]
 
@@ -46,3 +47,22 @@ def test_the_full_simulation_names_its_extra(monkeypatch, capsys) -> None:
     monkeypatch.setitem(sys.modules, "hiredis", None)
     assert command.main(["--full", "--seed", "1"]) == 2
     assert "pip install 'trio-sentinel[simulate]'" in capsys.readouterr().err
+
+
+def test_only_losses_and_outages_of_a_default_set_up_stop_a_release(monkeypatch, capsys) -> None:
+    def run(options: Options) -> Report:
+        report = Report(options=options, broken="property 35: no master")
+        report.judgements.broken.update([46] * (options.seed == 3))  # later in the same run
+        return report
+
+    monkeypatch.setattr(command, "FAST_SIMULATION", evolve(command.FAST_SIMULATION, run=run))
+    command.main([*SEARCH, "--half-defaults", "--json"])
+    assert json.loads(capsys.readouterr().out)["groups"] == [
+        {"group": OUTAGE, "stops_release": True, "seeds": [2]},
+        {"group": LOSS, "stops_release": True, "seeds": [3]},
+        {"group": "property 35", "stops_release": False, "seeds": [1]},
+    ]
+    command.main([*SEARCH, "--half-defaults"])
+    out = " ".join(capsys.readouterr().out.split())
+    assert f"stop a release 1 {OUTAGE}: 2 1 {LOSS}: 3 == Other findings, by group 1 property 35" in out
+    assert "simulate --half-defaults --seed 2" in out

@@ -10,6 +10,7 @@ from statistics import median
 from typing import Final
 
 from trio_sentinel.sim.cli.arguments import INTERRUPTED
+from trio_sentinel.sim.cli.excuses import show_groups
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.seeds import FOUND, chosen_seeds, time_limit_s
 from trio_sentinel.sim.cli.timelines import timeline
@@ -38,7 +39,7 @@ MARGIN: Final = f"more than {MARGIN_MS // 1000} s"
 
 
 def _has_failed(verdict: Verdict) -> bool:
-    return verdict.is_finding or Harm.LOSS in verdict.repeated or verdict.broken is not None
+    return verdict.group is not None
 
 
 def _text(verdict: Verdict) -> str:
@@ -143,6 +144,7 @@ def search_days(args: argparse.Namespace, screen: Screen) -> int:
         screen.facts(list(_harms(its)))
         _show_classes("Findings", [one for one in its if one.is_finding], screen)
         _show_classes("Other slower days", [one for one in its if one.is_slower and not one.is_finding], screen)
+        show_groups(((one.group, one.seed) for one in its if one.group), screen)
     screen.say("")
     screen.note("To see both sides of a day:")
     setting = "" if args.appendfsync is None else f" --appendfsync {args.appendfsync}"

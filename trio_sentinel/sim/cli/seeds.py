@@ -175,7 +175,7 @@ def _command(args: argparse.Namespace) -> str:
 
 def _seed_command(args: argparse.Namespace) -> str:
     chosen = {"profile": args.profile, "appendfsync": args.appendfsync}
-    command = _command(args) + " --half-defaults" * args.half_defaults
+    command = _command(args) + (" --half-defaults" if args.half_defaults else "")
     return command + "".join(f" --{name} {value}" for name, value in chosen.items() if value is not None)
 
 

@@ -16,6 +16,7 @@ from trio_sentinel.sim.days.day import Day, SetUp
 from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, STEP_MS, Outcome, Side, Wait
 from trio_sentinel.sim.search.report import past_findings
 from trio_sentinel.sim.search.soaks import without_collector
+from trio_sentinel.sim.search.triage import OUTAGE, STOPPING, WORSE_DATA, group_of
 
 MARGIN_MS: Final = 3000
 """Smaller differences in the time without writes are noise."""
@@ -69,6 +70,8 @@ class Verdict:
     """What had hit last, and what our sentinels waited for, during most of the time by which they were slower."""
     broken: str | None
     """A safety property that our side broke, or an error on either side."""
+    broken_group: str | None = None
+    """Its group, if our side broke it (``search/triage.py``)."""
     lost_ms: int = 0
     """The time whose writes only our side has lost ..."""
     lost_early_ms: int = 0
@@ -99,6 +102,15 @@ class Verdict:
         return self.is_stock_writable and not self.is_writable and self.protection is None
 
     @property
+    def group(self) -> str | None:
+        """The worst that was found on this day, if anything."""
+        if self.broken_group in STOPPING:
+            return self.broken_group
+        if Harm.LOSS in self.repeated:
+            return WORSE_DATA
+        return OUTAGE if self.is_finding else self.broken_group or (self.broken and "an error with Redis Sentinel")
+
+    @property
     def is_slower(self) -> bool:
         return self.ours_ms - self.stock_ms > MARGIN_MS
 
@@ -122,13 +134,14 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
         return judge(set_up, play_ours(varied, set_up, stock), stock)
 
     verdict = play(0)
-    harms, broken = verdict.harms, verdict.broken
+    harms, broken, group = verdict.harms, verdict.broken, verdict.broken_group
     for variant in range(1, VARIANTS):
         if harms:
             again = play(variant)
             harms = repeated(harms, again.harms)
             broken = broken or (again.broken and f"in variant {variant}: {again.broken}")
-    return evolve(verdict, repeated=harms, broken=broken)
+            group = group if group in STOPPING else again.broken_group or group
+    return evolve(verdict, repeated=harms, broken=broken, broken_group=group)
 
 
 def repeated(harms: frozenset[Harm], again: frozenset[Harm]) -> frozenset[Harm]:
@@ -173,6 +186,7 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
         faults=faults,
         cause=cause,
         broken=ours.report.broken or (stock.report.broken and f"with Redis Sentinel: {stock.report.broken}"),
+        broken_group=ours.report.broken and group_of(ours.report, is_default=True),
         lost_ms=lost_more_ms(ours, stock),
         lost_early_ms=_saved_ms(stock.kept_at_ms, ours.abandoned_at_ms) if is_sooner else 0,
         lost_in_partition_ms=_saved_ms(stock.kept_at_ms, ours.partitioned_at_ms) if is_sooner else 0,

@@ -333,11 +333,16 @@ class Node:
             size = WRITE_BYTES if self.stream.has_backlog else 0
             self._advance(Progress(self.data._replace(marker=None), self.stream.offset + size))
 
+    @property
+    def has_marked_file(self) -> bool:
+        """Whether a marker has been appended to its append-only file since the last rewrite."""
+        is_appended = self._first_rewrite is None and self._rewrite.data.markers < self.data.markers
+        return self.disk.mode is Persistence.AOF and is_appended
+
     def counted(self) -> Applied | None:
         """What ``serve`` would find in the file of this process, if it has a stream (``serve/position.py``)."""
         data = self.data
-        is_in_file = self._first_rewrite is None and self._rewrite.data.markers < data.markers
-        if data.marker is None or not (self.disk.mode is Persistence.AOF and is_in_file and self.stream.has_backlog):
+        if data.marker is None or not (self.has_marked_file and self.stream.has_backlog):
             return None
         tail_bytes = (data.offset - data.marked_at) * WRITE_BYTES
         return Applied(self.run_id, self.stream.offset, data.marker, tail_bytes, replicated_bytes=tail_bytes)

@@ -38,6 +38,7 @@ from trio_sentinel.sim.fast.salvage import Salvaging
 from trio_sentinel.sim.fast.saver import LATE_SHARE, ConfigFile, Saver
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.sim.fast.world import WorldRandom
+from trio_sentinel.sim.properties.recognition import note_ids
 from trio_sentinel.sim.properties.server_commands import Following, note_following
 from trio_sentinel.wire.proofs import UNPROVEN
 
@@ -113,6 +114,8 @@ class SimSentinel:
         """For the checkers: when each peer last reported that a master is down."""
         self.following: dict[LinkId, Following] = {}
         """For the checkers: which master each server reports."""
+        self.member_ids: set[str] = set()
+        """For the checkers: the run IDs and replication IDs that this process can know to be ours."""
         self.current_input: i.Input | None = None
         """For the checkers: the input of the current turn."""
         self._computed_us = 0
@@ -168,6 +171,7 @@ class SimSentinel:
         self.life += 1
         self.started_at_ms = self.world.now_ms
         self.pongs, self.down_reports, self.following, self.loading = {}, {}, {}, set()
+        self.member_ids = set()
         self._start_process()
 
     def _start_process(self) -> None:
@@ -357,6 +361,7 @@ class SimSentinel:
                 down_reports.pop(heard.peer.run_id, None)
         elif type(heard) is i.InfoHeard and heard.reading is not None:
             note_following(self.following, heard.link, heard.reading, now_ms)
+            note_ids(self, heard.link, heard.reading)
             (self.loading.add if heard.reading.loading else self.loading.discard)(heard.link)
 
     def ask(self, make: Callable[[int], i.Request], on_answer: Callable[[Any], None] = lambda answer: None) -> None:

@@ -13,9 +13,11 @@ from attrs import frozen
 
 from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
+from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS
+from trio_sentinel.sim.properties.recognition import looks_foreign
 from trio_sentinel.sim.properties.records import kept_line, past_world_ms
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
@@ -67,8 +69,10 @@ class Availability:
             elif (why := durable.why_no_failover(self.cluster, name, deciding)) is not None:
                 abstain(35, why)
             elif not self._has_master(name, deciding):
-                self._is_missing(name, deciding)
-                continue
+                if (why := self._limit(name, deciding)) is None:
+                    self._is_missing(name, deciding)
+                    continue
+                abstain(35, why)
             self.gaps.pop(name, None)
 
     def _exemption(self, name: str, working: list[SimSentinel]) -> str | None:
@@ -82,6 +86,18 @@ class Availability:
             "DNS is faulty": not cluster.network.names.is_well,
         }
         return next((why for why, holds in reasons.items() if holds), None)
+
+    def _limit(self, name: str, deciding: list[SimSentinel]) -> str | None:
+        """Why no sentinel can know that promoting a usable server is harmless."""
+        cluster = self.cluster
+        usable = [cluster.servers[one] for one in self.usable(name, deciding)]
+        if all(looks_foreign(cluster, one) for one in usable):
+            return "the usable servers cannot be told from another deployment's"
+        servers = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
+        absent = [one for one in servers if not one.up and one.disk.mode is not Persistence.NONE]
+        if len(absent) > 1 and not any(one.data.keys for one in usable):
+            return "the usable servers are empty, and the file of a missing replica may have data"
+        return None
 
     def _is_missing(self, name: str, deciding: list[SimSentinel]) -> None:
         """Require that it has not been so for too long."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
@@ -94,7 +95,17 @@ def _may_be_foreign(history: History, sentinel: SimSentinel, master: Master, rep
         return True
     if (of_master := sentinel.following.get(master.link())) is None or of_master.whom[0] is not Role.MASTER:
         return True  # no INFO has shown this sentinel the master's replication ID yet
+    if _has_just_switched(sentinel, master):
+        return True  # the verdict is from before the switch, and the INFO that corrects it needs a round trip
     return server.replid != leader.replid or (shown is not None and shown.whom != (Role.REPLICA, *master.address))
+
+
+def _has_just_switched(sentinel: SimSentinel, master: Master) -> bool:
+    cluster = sentinel.cluster
+    since_ms = cluster.world.now_ms - 2 * cluster.network.latency_ms[1]
+    recent = takewhile(lambda one: one.at_ms >= since_ms, reversed(cluster.event_log))
+    own = (one.event for one in recent if one.who == sentinel.name)
+    return any(isinstance(one, e.MasterSwitched) and one.subject.master == master.name for one in own)
 
 
 def _was_unsettled(history: History, master: Master) -> bool:

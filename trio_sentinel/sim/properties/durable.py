@@ -68,12 +68,11 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
         return "more than W servers are unreachable"
     readable = [one for one in clear if not _turns_away(one, deciding)]
     is_doubtful = len(readable) < len(servers) and len(servers) - sum(map(_is_intact, readable)) > replicas
+    is_doubtful = is_doubtful and not (readable == clear and _have_counted_files(clear))
     if is_doubtful and not any(_is_flushed_master(cluster, name, one) for one in clear):
         return "a missing server may have the only copy of a write, because others have restarted"
-    if all(one.life > 1 and one.never_linked and one.aof_bytes is None for one in servers) and _is_unsaved(
-        cluster, name
-    ):
-        return "all servers restarted from dumps during a failover"
+    if _may_be_incomparable(clear):
+        return "a server has restarted from a dump, and the servers have different replication IDs"
     if all(server.priority == 0 for server in clear if server.master is not None):
         return "no replica may be promoted"
     return None
@@ -85,10 +84,23 @@ def _turns_away(server: FakeServer, sentinels: Sequence[SimSentinel]) -> bool:
     return server.limits.is_full(server.world.now_ms) and not any(one in sentinels for one in owners)
 
 
-def _is_unsaved(cluster: Cluster, name: str) -> bool:
-    """Whether no sentinel has switched to the server that was promoted last."""
-    meter, named = cluster.network.meter, {one.address for one in cluster.watching(name).values()}
-    return meter is not None and meter.final_master(name).address not in named
+def _may_be_incomparable(servers: Sequence[FakeServer]) -> bool:
+    """The limit of the promise ``memory``. A dump has at most one replication ID, and nothing of its ancestors."""
+    has_dump = any(one.life > 1 and one.never_linked and one.aof_bytes is None for one in servers)
+    replids = {one.replid for one in servers if one.data.keys}
+    return has_dump and len(replids) > 1 and not any(one.accepts_writes for one in servers)
+
+
+def _have_counted_files(servers: Sequence[FakeServer]) -> bool:
+    """Whether all flush, have started from complete files, and have had a marker since their last rewrite. A restart
+    has then cost them nothing."""
+    return all(
+        one.is_served
+        and not one.disk.period_ms
+        and one.has_marked_file
+        and (_is_intact(one) or (one.notes.flushing is not None and one.notes.flushing.is_file_complete))
+        for one in servers
+    )
 
 
 def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:

@@ -10,7 +10,7 @@ from attrs import evolve
 from trio_sentinel.sim.fast.cluster import FakeServer, SimSentinel
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.serve import ServedServer
-from trio_sentinel.sim.search.faults.context import Faults
+from trio_sentinel.sim.search.faults.context import STEP_MS, Faults
 from trio_sentinel.sim.search.faults.sentinels import first_masters, give_new_file
 
 RESTART_MS = (1000, 4000)
@@ -57,7 +57,8 @@ def die(faults: Faults) -> str:
     """One host loses its power, and stays off until the repair. A second would leave no majority to judge."""
     if faults.cluster.coverage["fault host death"]:
         return ""
-    server = faults.server()
+    if (server := faults.server()).address.host in faults.hosts_off:
+        return ""  # it is shutting down
     _power_off(faults, server, lambda: None)
     return server.address.host
 
@@ -68,10 +69,12 @@ def rebuild(faults: Faults) -> str:
     if cluster.coverage["fault rebuilt host"]:
         return ""
     server, length_ms = faults.server(), faults.rng.choice((500, 3000, 20_000))
+    if server.address.host in faults.hosts_off:
+        return ""
     _power_off(faults, server, partial(_plan_boot, faults, server, length_ms, 0, 0))
     server.delete_files()
     if (sentinel := _sentinel_of(faults, server)) is not None:
-        give_new_file(faults, sentinel, first_masters(cluster))
+        give_new_file(cluster, sentinel, first_masters(cluster))
     return f"{server.address.host} after {length_ms} ms"
 
 
@@ -112,11 +115,19 @@ def _shut_down(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> 
     def stop() -> None:
         if _try_power_off(faults, server):
             server.shut_down()
+            halt(server.life)
+
+    def halt(life: int) -> None:
+        if server.up and server.life == life:  # the host waits for its rewrite and its last fsync
+            faults.world.after(STEP_MS, halt, life)
+        elif not faults.cluster.is_repaired:
             server.host_up = False
             if (sentinel := _sentinel_of(faults, server)) is not None:
                 sentinel.shut_down()
                 sentinel.host_up = False
             boot()
+        elif server.life == life:  # the repair found it still running
+            server.restart(faults.cluster.new_id())
 
     if isinstance(server, ServedServer) and server.up and not faults.cluster.is_repaired:
         server.step_down(stop)

@@ -137,14 +137,14 @@ def _write_first_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Ad
 
 def _start_with_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address] | None = None) -> None:
     sentinel.crash()
-    give_new_file(faults, sentinel, first)
+    give_new_file(faults.cluster, sentinel, first)
     sentinel.start()
 
 
-def give_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address] | None) -> None:
+def give_new_file(cluster: Cluster, sentinel: SimSentinel, first: dict[str, Address] | None) -> None:
     """For a sentinel that is down. `first`: where the masters are by the new file, if not where they were before."""
-    my_id = sentinel.own_id = RunId(faults.cluster.new_id())
-    faults.cluster.identities.add(my_id)
+    my_id = sentinel.own_id = RunId(cluster.new_id())
+    cluster.identities.add(my_id)
     masters = tuple(
         MasterSnapshot(name=known.name, address=(first or {}).get(known.name, known.address), settings=known.settings)
         for known in sentinel.disk.masters
