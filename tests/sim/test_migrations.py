@@ -9,6 +9,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.search.faults.outsiders import OLD_KEYS, OLD_SERVICE, foreign_server
+from trio_sentinel.sim.search.faults.sentinels import give_new_file
 
 
 def importing(durable: int = 0) -> Deployment:
@@ -91,3 +92,22 @@ def test_a_drained_master_moves_only_after_the_import() -> None:
     assert not happened(made, e.FailoverStarted)
     first.obey_replicaof(None)
     made.wait_master(other_than=first.address)
+
+
+def test_sentinels_that_all_lose_their_state_in_a_switchover_name_the_server_to_monitor() -> None:
+    """This is a limit. A migration by hand gives the same INFO, and a failover would end it unnoticed."""
+    made = Deployment()
+    old, new, _ = servers(made)
+    made.write(old.address)
+    made.advance(1)
+    for sentinel in made.cluster.sentinels.values():
+        sentinel.crash()
+        give_new_file(made.cluster, sentinel, None)
+    new.obey_replicaof(None)
+    old.obey_replicaof(new.address)
+    made.advance(2)
+    for name in made.sentinels:
+        made.restart(name)
+    made.advance(60)
+    assert not happened(made, e.FailoverStarted)
+    assert report(made).next_step.startswith(f"If this is not a migration, monitor {new.address} instead")

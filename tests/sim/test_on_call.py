@@ -32,7 +32,7 @@ def test_the_next_steps_are_safe_and_end_the_outage(options) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.xfail(raises=AssertionError, reason="the leader takes the equal data of a restarted replica for less")
+@pytest.mark.xfail(raises=AssertionError, reason="until a running replica is counted, it may have more than a file")
 def test_a_drained_replica_is_not_promoted_while_a_restarted_one_has_every_write() -> None:
     assert work(options_of(9910067)).findings == []
 

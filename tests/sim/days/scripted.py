@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import io
 from functools import cache
 
+from rich.console import Console
+
+from trio_sentinel.cli.screens.status import status_page
+from trio_sentinel.reports.cluster import ClusterReport
+from trio_sentinel.reports.status import status
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role, SetUp
 from trio_sentinel.sim.days.side import Outcome
 from trio_sentinel.sim.days.verdict import Verdict, judge, play_ours, play_stock
+from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.search.options import Options
 
@@ -43,3 +50,11 @@ def sides(day: Day, set_up: SetUp = "default") -> tuple[Outcome, Outcome]:
 
 def verdict_on(day: Day, set_up: SetUp = "default") -> Verdict:
     return judge(set_up, *sides(day, set_up))
+
+
+def printed_status(sentinel: SimSentinel) -> str:
+    """What ``trio-sentinel status`` prints from the report of one sentinel, in one line."""
+    report = status(sentinel.engine.state, sentinel.engine.observations, sentinel.clock_ms())
+    console = Console(file=io.StringIO(), width=1000)
+    console.print(status_page(ClusterReport(sentinel=report.sentinel, masters=report.masters)))
+    return " ".join(console.file.getvalue().split())

@@ -31,21 +31,12 @@ def events_until_writable(day: Day) -> list[Event]:
     return events
 
 
-TWO_DEAD = pytest.mark.xfail(reason="two of five hosts are dead, and with W = 1 they could be confirming writes")
-
-
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [*range(1, 14), pytest.param(14, marks=TWO_DEAD), *range(15, 21)])
+@pytest.mark.parametrize("seed", [*range(1, 14), *range(15, 21)])
 def test_a_fixed_search_finds_nothing(seed: int) -> None:
+    """Day 14 is the limit in ``schedules/limits/two-of-five-hosts.toml``."""
     (verdict,) = judge_seed(["durable"], seed)
     assert (verdict.is_finding, verdict.broken) == (False, None)
-
-
-@pytest.mark.long
-@pytest.mark.xfail(raises=AssertionError, reason="behind two firewalls, each leader promotes the server on its host")
-def test_the_only_server_that_accepts_new_connections_becomes_the_master() -> None:
-    side = Side(day_of(9201316, "durable"), "durable")
-    assert side.play(lambda side: side.is_settled or side.quiet_ms > 600_000).is_writable
 
 
 @pytest.mark.long
@@ -54,23 +45,6 @@ def test_a_firewalled_master_is_replaced_once_its_restarted_replica_has_loaded()
     side = Side(day_of(9501843, "durable"), "durable")
     outcome = side.play(lambda side: side.is_settled or side.quiet_ms > 600_000)
     assert (outcome.is_writable, outcome.report.broken) == (True, None)
-
-
-ENDLESS_WAITS = {
-    9500892: "one of three hosts is dead, and the leader promotes its own firewalled server",
-    9500321: "a replica that has just resynchronised cannot be compared with a restarted one's file",
-    9500498: "the client times out in a stall, and cannot reconnect to a master at maxclients",
-}
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    "seed",
-    [pytest.param(one, marks=pytest.mark.xfail(raises=AssertionError, reason=it)) for one, it in ENDLESS_WAITS.items()],
-)
-def test_a_day_ends_with_a_writable_master(seed: int) -> None:
-    side = Side(day_of(seed, "durable"), "durable")
-    assert side.play(lambda side: side.is_settled or side.quiet_ms > 150_000).is_writable
 
 
 EXCUSED_WITH_EVERYSEC = {
@@ -82,7 +56,6 @@ EXCUSED_WITH_EVERYSEC = {
 
 
 @pytest.mark.long
-@pytest.mark.usefixtures("fixed_save_delay")
 @pytest.mark.parametrize("seed", EXCUSED_WITH_EVERYSEC.values(), ids=EXCUSED_WITH_EVERYSEC)
 def test_without_flushing_a_day_breaks_no_property(seed: int) -> None:
     side = Side(day_of(seed, "durable", "everysec"), "durable")

@@ -81,8 +81,6 @@ def test_without_a_planted_mistake_nothing_is_found() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.usefixtures("fixed_save_delay")
-@pytest.mark.xfail(reason="a promoted replica that restarts amid resets is taken for foreign", raises=AssertionError)
-def test_a_member_is_recognised_after_many_resets() -> None:
+def test_many_resets_break_no_property() -> None:
     name, seed = "a reset undoes a promotion", 6
     assert run_options(short_run(seed, DEFECTS[name].weights, **dict(DEFECTS[name].others))).broken is None

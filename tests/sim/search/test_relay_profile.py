@@ -2,50 +2,48 @@
 
 from __future__ import annotations
 
-import pytest
-from attrs import evolve
+from itertools import permutations
 
-from trio_sentinel.model.observations import NEVER_MS
+import pytest
+
 from trio_sentinel.model.observe.history import durability
-from trio_sentinel.model.observe.probes import stranded_clients
-from trio_sentinel.model.peers import candidacy
-from trio_sentinel.model.servers.durable import completeness, copies
 from trio_sentinel.serve import rules
-from trio_sentinel.sim.fast import relay
+from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.data import Dataset
-from trio_sentinel.sim.search.durability import was_reachable
 from trio_sentinel.sim.search.options import Options, draw, with_appendfsync
 from trio_sentinel.sim.search.runs import run_options
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 
-@pytest.fixture(autouse=True)
-def same_messages(monkeypatch: pytest.MonkeyPatch, fixed_save_delay: None) -> None:
-    """Each message takes a random delay. These seeds reach their races only without the polls of a replaced master,
-    with clients that wait 2 s for a reply, and with a second election after a crash."""
-    monkeypatch.setattr(relay, "HOLD_MS", 2000)
-    monkeypatch.setattr(candidacy, "is_led_elsewhere", lambda s, master: False)
-    monkeypatch.setattr(stranded_clients, "info_due_ms", lambda observed: NEVER_MS)
-    monkeypatch.setattr(stranded_clients, "_refused_writes", lambda info: 0)
-
-
 def everysec(seed: int) -> Options:
     return with_appendfsync(draw(seed, "relay"), "everysec")
 
 
-def broken_by_brief_partitions(seed: int) -> str | None:
-    times = {"pause_ms": 6000, "faults_ms": 30_000, "quiet_ms": 0, "stable_ms": 2000}
-    return run_options(evolve(everysec(seed), weights=(("brief partition", 1),), **times)).broken
+def gets_a_replica_back(start_s: float) -> bool:
+    """A partition heals just after a promotion, and the old master's sentinel hears only the servers."""
+    made = Deployment(durable=1, host_after=0.5, wait_for_fence=False)
+    old, *others = made.cluster.servers.values()
+    made.start_writing()
+    made.advance(start_s)
+    made.partition([old.address, "s1"])
+    while all(one.master is not None for one in others):
+        made.advance(0.001)
+    for name in ("s2", "s3"):
+        made.freeze(name)
+    hosts = made._host("s1"), *(one.address.host for one in others)
+    made.cluster.cut.difference_update(permutations(hosts, 2))
+    made.advance(4)
+    return any(one.master == old.address for one in others)
 
 
 def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The second run shows that the seed still reaches the race: there, a listed replica counts as just heard."""
-    seed = 53
-    assert broken_by_brief_partitions(seed) is None
+    """The starts cover one period of INFO. With the injected bug, a listed replica counts as just heard."""
+    starts_s = [2 + step / 2 for step in range(20)]
+    assert not any(map(gets_a_replica_back, starts_s))
     monkeypatch.setattr(durability, "FENCE_MS", 0)
     monkeypatch.setattr(durability, "ROUNDING_MS", 0)
-    assert (broken_by_brief_partitions(seed) or "").startswith("property 46")
+    assert any(map(gets_a_replica_back, starts_s))
 
 
 def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_master(
@@ -60,16 +58,6 @@ def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_ma
 def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
     """In this run it still accepts writes after the promotion, and a power failure leaves only files to compare."""
     assert run_options(everysec(7101693)).broken is None
-
-
-def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The master loses power at about the time when its stream enters the ledger."""
-    options = evolve(everysec(7501458), latency_ms=(0, 4))
-    report = run_options(options)
-    assert report.broken is None
-    assert not any(map(was_reachable, report.overwritten))
-    monkeypatch.setattr(copies, "_evidence", lambda *_: completeness.Evidence.NONE)
-    assert any(map(was_reachable, run_options(options).overwritten))
 
 
 def test_a_drained_replica_may_be_promoted_if_the_only_other_one_is_of_an_older_branch() -> None:

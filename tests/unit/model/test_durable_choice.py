@@ -173,9 +173,11 @@ def test_the_choice_is_safe_and_blocks_only_where_it_must(name: str) -> None:
     assert list(violations(SETS[name]()))[:3] == expected
 
 
-@pytest.mark.xfail(reason="serve counts a file that was rewritten since its marker only before a start")
-def test_a_running_replica_with_a_rewritten_file_is_as_good_as_a_restarted_one() -> None:
-    assert outcome(UNCOUNTED[0]).chosen is not None
+@pytest.mark.parametrize("world", UNCOUNTED)
+def test_a_running_replica_that_has_just_rewritten_its_file_needs_the_master_to_answer(world: World) -> None:
+    """This is a limit: its offset does not show how many of the bytes since the marker were writes."""
+    assert outcome(world).chosen is None
+    assert outcome(changed(world, 0, fate=CRASH)).chosen.has == WRITES
 
 
 def _masters_file_first(s, master, observed, holder):
