@@ -13,7 +13,6 @@ from attrs import frozen
 
 from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS
@@ -94,7 +93,7 @@ class Availability:
         if all(looks_foreign(cluster, one) for one in usable):
             return "the usable servers cannot be told from another deployment's"
         servers = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
-        absent = [one for one in servers if not one.up and one.disk.mode is not Persistence.NONE]
+        absent = [one for one in servers if not one.up and one.disk.mode.value != "none"]
         if len(absent) > 1 and not any(one.data.keys for one in usable):
             return "the usable servers are empty, and the file of a missing replica may have data"
         return None
