@@ -179,6 +179,8 @@ class Player:
             self.timeline.note(f"lost {time.monotonic() - write.replied_at_s:.2f} s ago: {write}")
         self._find(*oracle.judge(seen))
         self._find(*(Finding("traceback", f"{one} has logged an exception") for one in self.timeline.tracebacks))
+        if self.day.setup == "durable" and not is_guaranteed and any(one.is_confirmed for one in lost):
+            self._excuse("confirmed writes are lost outside the guarantee")
         gone = lost + oracle.missing(self.earlier_writes, data)
         self.outcome.totals.update(
             {
@@ -200,7 +202,7 @@ class Player:
         if self.day.setup == "durable" and self.outcome.steps["io-threads"]:
             self.promise_before, self.promise = self.promise, self._ask_json("status")["masters"][0]["promise"]
         is_promised = self.day.setup == "durable" and self.promise == self.promise_before == "flushed"
-        return is_promised and len(self.hardware.replaced) <= self.day.minority
+        return is_promised and sum("server" in kinds for kinds in self.hardware.replaced.values()) <= self.day.minority
 
     def _judge_outage(self, seen: str) -> None:
         """Only the loss of most disks may need an operator. ``status`` must then say so, and the data must be there."""
@@ -210,6 +212,7 @@ class Player:
             self._find(Finding("diverged" if is_serving else "no-master", seen))
             return
         self.outcome.totals["of those, after most hosts had lost a disk"] += 1
+        self._excuse("it needs an operator")
         if self.site.operate("status").returncode == 0:
             self._find(Finding("false-ok", f"status says ok, but the search has {seen}"))
         for host in self.site.hosts:
@@ -222,6 +225,11 @@ class Player:
         return wait_until(
             lambda: json.loads(self.site.operate(*words, "--json").stdout), words[0], errors=(ValueError,)
         )
+
+    def _excuse(self, harm: str) -> None:
+        if self.is_judged:
+            self.outcome.excuses.append(f"{harm}; empty disks: {self.hardware.replaced or 'none'}")
+            self.timeline.note(f"EXCUSED {self.outcome.excuses[-1]}")
 
     def _find(self, *findings: Finding) -> None:
         for finding in findings:
@@ -251,7 +259,7 @@ def play(folder: Path, programs: Programs) -> Outcome:
                 Player(site, hardware, timeline, outcome).play()
             except Wrong as wrong:
                 outcome.findings.append(Finding("hang", str(wrong).strip()))
-            if outcome.findings:
+            if outcome.findings or outcome.excuses:
                 _save_state(site, folder)
     return outcome
 

@@ -21,8 +21,8 @@ class Hardware:
         self.lock = threading.RLock()
         """While it is held, all volumes are mounted."""
         self.volumes: dict[Host, dict[str, Volume]] = {}
-        self.replaced: set[Host] = set()
-        """The hosts that have got an empty disk in this round."""
+        self.replaced: dict[Host, set[str]] = {}
+        """The volumes of each host that were replaced in this round."""
         self._outages, self._stops = Counter[Host](), Counter[tuple[Host, str]]()
         self._fsyncs = {host: SlowFsync(host.machine.directory) for host in hosts}
         self._delays_ms = {host: [ms] for host, ms in zip(hosts, fsync_ms, strict=True)}
@@ -72,9 +72,9 @@ class Hardware:
     def replace_disks(self, host: Host, kinds: Sequence[str]) -> bool:
         """Of a host that is off. Returns False for the last host that has its data."""
         with self.lock:
-            if self.replaced | {host} == self.volumes.keys():
+            if self.replaced.keys() | {host} == self.volumes.keys():
                 return False
-            self.replaced.add(host)
+            self.replaced.setdefault(host, set()).update(kinds)
             for kind in kinds:
                 self.volumes[host][kind].replace()
             host.install()

@@ -111,7 +111,7 @@ def _search(options: argparse.Namespace, by_server: dict[str, Programs]) -> Iter
                 for task in wait(running, return_when=FIRST_COMPLETED).done:
                     outcome, folder = task.result(), running.pop(task)
                     _report(outcome, folder, time.monotonic() - began_s)
-                    if not (outcome.findings or options.keep):
+                    if not (outcome.findings or outcome.excuses or options.keep):
                         shutil.rmtree(folder)
                     yield outcome
         for process in processes:
@@ -145,5 +145,6 @@ def _report(outcome: Outcome, folder: Path, after_s: float) -> None:
     played = f"{outcome.totals.get('rounds', 0)} rounds, {sum(outcome.steps.values())} steps"
     lines = [f"{after_s / 60:5.1f} min  {folder.name}: {played}, {'WRONG' if outcome.findings else 'ok'}"]
     lines += [f"{one.kind}: {one.text}" for one in outcome.findings]
+    lines += [f"excused: {one}" for one in outcome.excuses]
     lines += [f"again: make search ARGS='--replay {folder}'"] * bool(outcome.findings)
     print("\n".join(lines).replace("\n", "\n           "), flush=True)

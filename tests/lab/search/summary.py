@@ -32,6 +32,8 @@ class Outcome(Struct, kw_only=True):
 
     day: Day
     findings: list[Finding] = field(default_factory=list)
+    excuses: list[str] = field(default_factory=list)
+    """Harm that a stated exception covers."""
     totals: dict[str, int] = field(default_factory=Counter)
     steps: dict[str, int] = field(default_factory=Counter)
     effective_steps: dict[str, int] = field(default_factory=Counter)

@@ -140,9 +140,9 @@ def durable_days(seed: int) -> str:
 
 
 def history(seed: int) -> str:
-    """The same days of the search, in three set-ups."""
-    days = f"--seed {seed} --days 4 --rounds 5 --jobs 4 --hosts 3 --setup stock available durable"
-    _, _, *rows = _found(r"(?m)((?:^\|.*\n)+)", _output(f"tests.lab search {days}")).splitlines()
+    """The same days of the search, in three set-ups. They share the cores, so the row of times is left out."""
+    days = f"--seed {seed} --days 4 --rounds 5 --jobs 3 --hosts 3 --setup stock available durable"
+    _, _, *rows, _ = _found(r"(?m)((?:^\|.*\n)+)", _output(f"tests.lab search {days}")).splitlines()
     return "\n".join([table((f"seed {seed}", "Redis Sentinel", "available", "durable"), ()), *rows])
 
 
