@@ -70,6 +70,12 @@ def test_a_replica_is_a_holder_until_every_running_sentinel_has_seen_it_supersed
     assert counted(superseded=(A, B)) == counted(is_down=True) == [M, B, UNLISTED]
 
 
+@pytest.mark.parametrize(("listened_ms", "expected"), [(9_999, False), (10_000, True)])
+def test_a_majority_without_state_first_listens_for_a_sentinel_that_knows_more(listened_ms, expected) -> None:
+    view = View(wiped(seen_at_ms=NOW - listened_ms), w=1, entries=()).with_report(M)
+    assert view.ask(membership.is_informed) is expected
+
+
 def test_a_new_sentinel_waits_for_the_members_of_all_peers() -> None:
     view = View(*HEALTHY).with_report()
     assert view.ask(membership.informed_at_ms) == view.watched.since_ms + 3000

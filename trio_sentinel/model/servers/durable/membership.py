@@ -104,9 +104,13 @@ def informed_at_ms(s: Situation, master: Master) -> Millis:
 
 
 def is_informed(s: Situation, master: Master) -> bool:
-    """Whether this sentinel can know all holders. A new one that has seen only the master needs a majority's lists."""
-    is_new = not master.ledger.entries and len(everyone(s, master)) <= s.confirmations(master)
-    return not is_new or is_majority(1 + len([*_announced(s, master)]), master.voters)
+    """Whether this sentinel can know all holders. A new one that has seen only the master needs a majority's lists.
+    That majority may be new too, and counts only the peers that it has met. So any other sentinel that reaches the
+    master first gets the time to be met there, and to tell its list."""
+    if master.ledger.entries or len(everyone(s, master)) > s.confirmations(master):
+        return True
+    has_listened = s.now_ms >= max(s.server(master).durability.seen_at_ms + ANNOUNCE_MS, informed_at_ms(s, master))
+    return has_listened and is_majority(1 + len([*_announced(s, master)]), master.voters)
 
 
 def is_last_master(s: Situation, master: Master) -> bool:
