@@ -263,10 +263,10 @@ def test_an_old_server_can_be_cut_off_and_replaced() -> None:
 )
 def test_a_dead_host_is_detected_and_can_return(options: dict) -> None:
     with LocalDeployment(down_after=10, host_after=0.5, **options) as here:
-        downs = here._running()[0].events("+sdown")
+        downs = [one.events("+sdown") for one in here._running()[:2]]  # a quorum of two includes one of them
         old = here.kill(power=True)
         assert here.wait_master(other_than=str(old)) != old
-        assert here._loop.call(anext, downs).host_silent
+        assert any(here._loop.call(anext, one).host_silent for one in downs)
         for place in (old, here.kill(list(here.sentinels[0]), power=True)):
             here.restart(str(place))
             with redis.Redis(*place) as client:
