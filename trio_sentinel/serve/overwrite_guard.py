@@ -234,26 +234,28 @@ class OverwriteGuard:
         elif replid in report.replids:  # it has that master's stream already
             await self._pins.keep()
         else:
-            await self._refuse(session, source, report, found)
+            await self._refuse(session, source, found)
         has_copied = info.get("master_link_status") == "up" and report.replids[:1] == (replid,)
         source.is_allowed &= found is not None and not has_copied
         if has_copied:
             return provenance.linked(claim, report.provenance)
         return claim if found else provenance.attached(claim, report.provenance)
 
-    async def _refuse(self, session: Session, source: _Source, report: Report, found: Conflict) -> None:
-        """Detach the server, unless it has nothing to lose. It can finish a copy between any two commands, so only a
-        look after the last one shows whose data it has. A server that is loading rejects the command, and is looked
-        at again after the next probe."""
+    async def _refuse(self, session: Session, source: _Source, found: Conflict) -> None:
+        """Detach the server, unless it has nothing left to lose. A server that is loading rejects the command, and is
+        looked at again after the next probe."""
         mark = detach_address.UNASSIGNED
-        is_empty = await _is_empty(session)
-        is_detached = not (is_empty or isinstance(await session.ask("REPLICAOF", mark.host, str(mark.port)), ErrorText))
-        if (after := await session.info("replication")) is not None and after.get("master_replid") in report.replids:
+        if await _is_empty(session):
             await self._pins.keep()
-        elif is_detached:
-            self._log(Level.WARNING, _why_detached(source.address, found))
-        else:
-            source.is_allowed = is_empty and after is not None
+            source.is_allowed = True
+        elif not isinstance(await session.ask("REPLICAOF", mark.host, str(mark.port)), ErrorText):
+            # It can finish a copy between any two commands, and a master takes a new replication ID for its first
+            # replica. So only answers from after the detach show whose data the server has.
+            own, master = await session.info("replication"), await ask_master(source.address, self._access)
+            if own is None or master is None or own.get("master_replid") in master.replids:
+                await self._pins.keep()
+            else:
+                self._log(Level.WARNING, _why_detached(source.address, found))
 
     async def _publish(self, server: OwnServer, session: Session, claim: Claim) -> None:
         """The title comes first. Without it no replica takes this provenance, so the record must not insist on it."""

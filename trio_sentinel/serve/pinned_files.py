@@ -15,7 +15,7 @@ import trio
 from trio_sentinel.files import sync
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
-from trio_sentinel.serve.data_files import aof_files, make_aside, manifest_file, name_of
+from trio_sentinel.serve.data_files import aof_files, make_aside, manifest_file, name_of, saved_data
 from trio_sentinel.serve.server_conf import ServerConf
 
 
@@ -28,7 +28,7 @@ class Pins:
         self._are_set = False
 
     async def pin(self) -> None:
-        """Link the present files, unless earlier ones are linked."""
+        """Link the present files, unless earlier ones are linked, or they have no keys."""
         if not self._are_set:
             self._are_set = True
             with suppress(OSError):
@@ -41,12 +41,12 @@ class Pins:
             await trio.to_thread.run_sync(lambda: shutil.rmtree(self._folder, ignore_errors=True))
 
     async def keep(self) -> None:
-        """The server has copied another master. Move the links to a directory that nothing deletes."""
-        if self._are_set:
-            self._are_set = False
-            with suppress(OSError):
+        """The server may have copied another master. Move the links to a directory that nothing deletes."""
+        were_set, self._are_set = self._are_set, False
+        with suppress(OSError):
+            if were_set and self._folder.exists():
                 aside = await trio.to_thread.run_sync(self._move_aside)
-                text = "The server has copied a master that serve had not checked"
+                text = "The server may have copied a master that serve had not checked"
                 self._log(Level.WARNING, f"{text}. Its previous files are in {aside}")
 
     async def settle(self) -> None:
@@ -56,10 +56,13 @@ class Pins:
             await (self.keep() if self._are_set and self._has_other_files() else self.release())
 
     def _link(self) -> None:
-        for path in aof_files(self._conf):
+        if not saved_data(self._conf).any:
+            return
+        manifest = manifest_file(self._conf)
+        for path in sorted(aof_files(self._conf), key=manifest.__eq__):  # no link must wait for its fsync
             link = self._folder / name_of(self._conf, path)
             link.parent.mkdir(parents=True, exist_ok=True)
-            if path == manifest_file(self._conf):  # a link would change its ctime, which ``control.py`` compares
+            if path == manifest:  # a link would change its ctime, which ``control.py`` compares
                 sync(shutil.copyfile(path, link))
             else:
                 link.hardlink_to(path)

@@ -119,8 +119,10 @@ async def test_a_replica_reconnects_to_its_own_master_and_keeps_no_links(site: S
 
 async def test_an_empty_replica_is_not_detached(site: Site, nursery, autojump_clock) -> None:
     await site.run(nursery)
-    await site.lose_master()
+    for path in site.folder.glob("files/*"):
+        path.write_bytes(b"")
     del site.replica.info["db0"]
+    await site.lose_master()
     site.new_master(REBUILT, "other")
     await trio.sleep(5)
     site.replica.info |= LINKED | {"master_replid": "other"}
@@ -155,7 +157,8 @@ async def test_a_replica_that_wins_the_race_during_the_check_leaves_its_files(
 
     def copy_first(server: Server, words: list[str]):
         if server is site.replica and words == ["INFO"]:
-            server.info |= LINKED | {"master_replid": "other"}
+            site.master.info["master_replid"] = "for its first replica"
+            server.info |= LINKED | {"master_replid": site.master.info["master_replid"]}
             if is_master_empty:
                 server.info.pop("db0", None)
         if words == DETACH.split():
