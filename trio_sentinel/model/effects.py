@@ -207,7 +207,8 @@ class Introduce(Struct, frozen=True):
     is not a peer yet: this is how it discovers us, and it then sends its own hello."""
 
     audible: ClassVar[bool] = True
-    run_id: RunId
+    run_id: RunId | None
+    """None: whichever sentinel authenticates at that address."""
     address: Address
     hello: Hello
 

@@ -167,15 +167,16 @@ class Call(Struct, frozen=True):
         """One for each secret. The other side answers only callers with one of its own secrets."""
         return tuple(_mac(secret, b"call", *self.words) for secret in self.keys.secrets)
 
-    def accept(self, answer: Sequence[object], run_id: RunId) -> Signer | None:
-        """The signer of the connection; None when the answer does not prove that `run_id` gave it."""
+    def accept(self, answer: Sequence[object], run_id: RunId | None) -> Signer | None:
+        """The signer of the connection; None when the answer does not prove that `run_id` gave it. Without `run_id`,
+        any sentinel with the secret may answer."""
         texts = [word for word in answer if isinstance(word, bytes)]
-        if len(texts) != 3 or len(answer) != 3 or texts[0] != run_id.encode():
+        if len(texts) != 3 or len(answer) != 3 or (run_id is not None and texts[0] != run_id.encode()):
             return None
         for secret in self.keys.secrets:
             key = _session_key(secret, self.words, texts[0], texts[1])
             if hmac.compare_digest(texts[2], _mac(key, b"answer")):
-                return Signer(run_id, key)
+                return Signer(RunId(texts[0].decode("ascii", "replace")), key)
         return None
 
 

@@ -12,12 +12,9 @@ from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import redis7_missing
 
 pytestmark = [pytest.mark.real, pytest.mark.long]
-NEVER_MEET = pytest.mark.xfail(
-    raises=AssertionError, reason="new sentinels meet others only on the master, and serve holds that back"
-)
 
 
-@pytest.mark.parametrize("setup", ["durable", pytest.param("available", marks=NEVER_MEET)])
+@pytest.mark.parametrize("setup", ["durable", "available"])
 def test_two_rebuilt_hosts_copy_the_one_that_has_booted_first(setup: str, tmp_path: Path) -> None:
     if missing := redis7_missing():
         pytest.skip(missing)

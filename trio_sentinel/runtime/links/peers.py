@@ -47,7 +47,7 @@ class Prover:
 
 
 async def authenticate(
-    model: Model, prover: Prover, sentinel: Conversation, run_id: RunId, at: Address
+    model: Model, prover: Prover, sentinel: Conversation, run_id: RunId | None, at: Address
 ) -> Signer | None:
     """Begin a conversation with the sentinel `run_id`: both sides prove that they have the shared secret. Returns what
     signs the next commands; None if it gave no valid proof."""
@@ -63,7 +63,7 @@ async def introduce(model: Model, prover: Prover, effect: Introduce, sentinel: C
     with trio.move_on_after(INTRODUCTION_S), suppress(ConversationError):
         async with sentinel:
             if (signer := await authenticate(model, prover, sentinel, effect.run_id, effect.address)) is not None:
-                hello = SayHello(PeerLink(effect.run_id), effect.hello)
+                hello = SayHello(PeerLink(signer.run_id), effect.hello)
                 order = server_commands.say_hello(hello, model.state.own_host(sentinel.local_host))
                 await sentinel.send_bytes(server_commands.signed(order, signer).data)
 

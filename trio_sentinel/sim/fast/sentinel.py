@@ -636,9 +636,9 @@ class SimSentinel:
             length_ms = self.network.delay_ms(here, there) + self.network.delay_ms(there, here)
             self.world.after(length_ms, other.hear_introduction, effect.run_id, heard)
 
-    def hear_introduction(self, called: RunId, heard: i.HelloHeard) -> None:
+    def hear_introduction(self, called: RunId | None, heard: i.HelloHeard) -> None:
         """A sentinel that may be no peer yet called `called` here, and says hello."""
-        if self.up and self.engine.state.my_id == called != heard.hello.run_id:
+        if self.up and called in (None, my_id := self.engine.state.my_id) and my_id != heard.hello.run_id:
             self.feed(heard)
 
     def _send_and_poll(self, effect: fx.Promote | fx.Repoint | fx.PauseWriters) -> None:

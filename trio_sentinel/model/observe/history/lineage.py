@@ -281,7 +281,7 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
         ):
             return True
     if observed is None:
-        return False
+        return heard.proof is Proof.LIVE and _is_for_a_predecessor(s, hello.master, named)
     master = s.state.masters[observed.master]
     if hello.run_id in master.peers:
         return False
@@ -299,6 +299,15 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
         return True
     # Its master had this address before, unless our replica was promoted just now, and will say so.
     return bool(observed.foreign_reason) or master.replicas[observed.address].role is Role.REPLICA
+
+
+def _is_for_a_predecessor(s: Situation, name: str, named: Address) -> bool:
+    """Whether an unknown sentinel advertises none of our servers, although our master works. It may have had a peer at
+    this address (``hellos.to_successor``), in another deployment with the same secret."""
+    master = s.state.masters.get(name)
+    if master is None or master.s_down or not s.lineage(master).histories:
+        return False
+    return not any(s.state.same_address(named, one) for one in (master.address, *master.replicas))
 
 
 def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:

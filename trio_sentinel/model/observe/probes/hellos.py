@@ -275,6 +275,16 @@ def introductions(s: Situation, heard: HelloHeard) -> Iterator[Effect]:
         yield Introduce(hello.run_id, address, mine)
 
 
+def to_successor(s: Situation, peer: PeerObservation) -> Iterator[Effect]:
+    """Say hello to whoever answers at a peer's address, and is not that peer. A sentinel that has lost its state has a
+    new ID, and listens only on the master. While that is down, nothing else would bring it into the quorum."""
+    if trust.may_answer(s.state, peer.run_id, peer.address, proven=peer.proven) or s.state.disk_failing:
+        return
+    for master in (s.state.masters[name] for name in peer.known_to):
+        if master.s_down and (mine := hello_about(s, master)).master_host:
+            yield Introduce(None, peer.address, mine)
+
+
 def make_hellos_due(s: Situation, name: str) -> None:
     """Make the next hello about a master due immediately everywhere (protocol/monitoring.md 6.3)."""
     timer = s.observations.masters[name]
