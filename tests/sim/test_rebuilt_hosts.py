@@ -24,12 +24,14 @@ BOTH_SETUPS = pytest.mark.parametrize("durable", [1, 0], ids=["durable", "availa
 class Site(Deployment):
     """Host n has server n and sentinel n. All servers run under serve, and flush."""
 
-    def __init__(self, durable: int) -> None:
+    def __init__(self, durable: int, *, authenticates: bool = False) -> None:
+        self.authenticates = authenticates
         super().__init__(durable=durable)
         self.written = self.write(self.master)
         self.advance(3)
 
     def _add_server(self, number, master, min_replicas):
+        self.cluster.network.proven = self.authenticates
         self.cluster.server_class = serve.ServedServer
         server = super()._add_server(number, master, min_replicas)
         server.cluster, server.disk.mode = self.cluster, Persistence.AOF
@@ -246,7 +248,6 @@ def test_a_replica_that_was_partitioned_right_after_a_switchover_may_succeed_tha
     assert (provenance.conflict(new.guard.reported, old.guard.reported) is not None) is has_bug
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="the rule does not use the votes to exclude a successor")
 def test_the_masters_flushed_file_is_enough_next_to_a_replica_that_crashed_in_a_resynchronisation() -> None:
     site = Site(1)
     master, replica, _ = servers(site)
@@ -260,3 +261,14 @@ def test_the_masters_flushed_file_is_enough_next_to_a_replica_that_crashed_in_a_
         step(replica.address)
     site.advance(60)
     assert master.accepts_writes
+
+
+@pytest.mark.parametrize("rebuilt", [(0,), (0, 2)], ids=["the third host stays dead", "two are rebuilt"])
+def test_rebuilt_sentinels_that_authenticate_meet_the_survivor_without_a_master(rebuilt) -> None:
+    site = Site(0, authenticates=True)
+    site.power_off(0, 2)
+    site.advance(20)
+    for host in rebuilt:
+        site.boot(host, rebuilt=True)
+    site.advance(60)
+    assert servers(site)[1].accepts_writes and site.copies()[:2] == [True, True]

@@ -244,6 +244,9 @@ class Members(Struct, frozen=True):
     """... and whose relays have passed the last one. The sender has no verdict on the rest."""
     newest_replid: str | None = None
     """The last replication ID in the sender's ledger. A sentinel that has lost its state has none."""
+    votes: tuple[Epoch, tuple[RunId, ...]] | None = None
+    """The sender's config epoch, and the candidates that it has voted for since. None if it does not know them all, or
+    has itself chosen a successor."""
 
 
 class RelayAnswer(enum.Enum):

@@ -30,6 +30,7 @@ class _Message(msgspec.Struct, omit_defaults=True):
     bad_relays: list[_Server] = []
     good_relays: list[_Server] = []
     newest_replid: Annotated[str, msgspec.Meta(max_length=64)] | None = None
+    votes: tuple[int, tuple[RunId, ...]] | None = None
 
 
 _LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
@@ -37,7 +38,7 @@ _LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays"
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    told = _Message(members.sender, encode(members.master), members.confirmations, [])
+    told = _Message(members.sender, encode(members.master), members.confirmations, [], votes=members.votes)
     fields = {name: [*map(str, getattr(members, name))] for name in _LISTS}
     return _MESSAGE + msgspec.json.encode(replace(told, **fields, newest_replid=members.newest_replid))
 
@@ -51,4 +52,5 @@ def in_message(payload: bytes) -> Members | None:
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
     members = Members(RunId(told.sender), decode(told.master), told.confirmations, (), newest_replid=told.newest_replid)
-    return replace(members, **{name: tuple(filter(None, map(Address.read, getattr(told, name)))) for name in _LISTS})
+    fields = {name: tuple(filter(None, map(Address.read, getattr(told, name)))) for name in _LISTS}
+    return replace(members, **fields, votes=told.votes)

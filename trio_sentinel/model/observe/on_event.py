@@ -127,7 +127,9 @@ def _restructure(s: Situation, name: str) -> Iterator[Effect]:
     if master is None:
         return
     if name not in s.observations.masters:
-        s.observations.masters[name] = MasterObservation(master=name, since_ms=s.now_ms)
+        s.observations.masters[name] = MasterObservation(
+            master=name, since_ms=s.now_ms, unaccounted_epoch=master.leader_epoch
+        )
     for address in (master.address, *master.replicas):
         watch_server(s, name, address)
     for address, observed in s.observations.masters[name].servers.items():
@@ -359,7 +361,9 @@ def _note_rescue(s: Situation, master: Master) -> None:
 
 
 def _replica_selected(s: Situation, event: e.ReplicaSelected) -> Iterator[Effect]:
-    _note_rescue(s, s.state.masters[event.subject.master])
+    master = s.state.masters[event.subject.master]
+    s.observations.masters[master.name].unaccounted_epoch = master.leader_epoch
+    _note_rescue(s, master)
     if event.preferred is not None:
         s.observations.masters[event.subject.master].preferred = event.address, event.preferred
     return iter(())
@@ -373,6 +377,10 @@ def _voted(s: Situation, event: e.VoteCast) -> Iterator[Effect]:
     silent = refuses or (since_ms is not None and s.now_ms - since_ms > master.settings.down_after_ms // 2)
     if event.candidate != s.state.my_id and (master.s_down or silent):
         s.observations.voted_at_ms = s.now_ms
+    if event.candidate == s.state.my_id or event.candidate in master.peers:
+        s.observations.masters[master.name].voted_in[event.candidate] = event.epoch
+    else:
+        s.observations.masters[master.name].unaccounted_epoch = event.epoch
     return iter(())
 
 
@@ -448,6 +456,7 @@ def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
 
 
 def _copy_ordered(s: Situation, event: e.CopyOrdered) -> Iterator[Effect]:
+    s.observations.masters[event.subject.master].unaccounted_epoch = s.state.masters[event.subject.master].leader_epoch
     for address in (event.source, event.address):
         _expect_role_change(s, event.subject.master, address)
     return iter(())

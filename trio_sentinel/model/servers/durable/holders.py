@@ -35,18 +35,24 @@ def conditions(s: Situation, master: Master, detached: Collection[Address]) -> d
 def _conditions_of(
     s: Situation, master: Master, servers: Iterable[Address], detached: Collection[Address]
 ) -> dict[Address, Holder]:
-    """Whatever a replica with a new disk has confirmed went through the master. So next to the master's own data it is
-    no holder, unless it may have followed a successor."""
+    """Whatever a damaged replica has confirmed went through the master. So next to the master's own data it is no
+    holder, unless it may have followed a successor."""
     found = {one: _condition(s, master, one, detached) for one in servers}
     at_master = s.server(master)
     is_own = at_master.durability.intact or markers.is_current(s, master, at_master)
     if not (is_own and found[master.address] in (Holder.INTACT, Holder.FROM_FILE)):
         return found
+    # While all servers answer, a damaged file is still compared: that also exposes an old copy of the master's disk.
+    needs_proof = found[master.address] is Holder.INTACT and Holder.MISSING in found.values()
+
+    def is_covered(observed: ServerObservation) -> bool:
+        if _has_new_disk(s, master, observed):
+            return membership.is_last_master(s, master)
+        return needs_proof and membership.had_no_successor(s, master, until_ms=observed.durability.seen_at_ms)
+
     damaged = (one for one, its in found.items() if its is Holder.DAMAGED and one in detached)
-    emptied = [one for one in damaged if _has_new_disk(s, master, s.server(master, one))]
-    if not (emptied and membership.is_last_master(s, master)):
-        return found
-    return {one: its for one, its in found.items() if one not in emptied}
+    covered = [one for one in damaged if is_covered(s.server(master, one))]
+    return {one: its for one, its in found.items() if one not in covered}
 
 
 def _has_new_disk(s: Situation, master: Master, observed: ServerObservation) -> bool:

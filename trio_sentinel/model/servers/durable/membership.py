@@ -17,7 +17,7 @@ from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import detach_address, fence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Members, Millis, RunId
+from trio_sentinel.model.values import Address, Epoch, Members, Millis, RunId
 
 ANNOUNCE_MS: Final = 10_000
 """A sentinel tells the others its members at least this often (``observe/probes/members.py``) ..."""
@@ -119,6 +119,28 @@ def is_last_master(s: Situation, master: Master) -> bool:
     newest = master.ledger.newest
     agreeing = sum(told.newest_replid == newest for _, told in _announced(s, master))
     return newest is not None and is_majority(1 + agreeing, master.voters)
+
+
+def open_votes(s: Situation, master: Master) -> tuple[Epoch, tuple[RunId, ...]] | None:
+    """This sentinel's `Members.votes`."""
+    timer, epoch = s.observations.masters[master.name], master.config_epoch
+    if timer.unaccounted_epoch > epoch:
+        return None
+    return epoch, tuple(one for one, voted_in in timer.voted_in.items() if voted_in > epoch)
+
+
+def had_no_successor(s: Situation, master: Master, *, until_ms: Millis) -> bool:
+    """Whether the votes prove that no other server was promoted until then. Every leader has a vote from each majority.
+    So it is enough that one majority has voted only for sentinels which report that they have chosen no successor."""
+    newest = master.ledger.newest
+    reports = {s.state.my_id: open_votes(s, master)} | {
+        run_id: told.votes
+        for run_id, told in _announced(s, master)
+        if told.newest_replid == newest and s.opinion(master, run_id).members_at_ms >= until_ms
+    }
+    candidates = {one: votes[1] for one, votes in reports.items() if votes and votes[0] == master.config_epoch}
+    witnesses = sum(set(theirs) <= set(candidates) for theirs in candidates.values())
+    return newest is not None and is_majority(witnesses, master.voters)
 
 
 # ---------------------------------------------------------------- restarts
