@@ -36,6 +36,9 @@ def start_hosts(lab: Lab, hosts: list[Machine], kinds: list[Kind]) -> None:
     for host, kind in zip(hosts, kinds, strict=True):
         start_sentinels([host], hosts[0].address, *USERS, down_after_ms=DOWN_AFTER_MS, extras=extras, kind=kind)
     lab.wait_until(lambda: settled_master(hosts), "the sentinels know everybody")
+    # A proxy that starts earlier marks a sentinel as down until its next check, and then has none to fall back on.
+    ours = [host for host, kind in zip(hosts, kinds, strict=True) if kind is Kind.OURS]
+    lab.wait_until(lambda: all(check(one, "majority", hosts[0]) == 200 for one in ours), "each has a majority")
 
 
 def check(at: Machine, role: str, server: Machine) -> int:
