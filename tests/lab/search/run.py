@@ -2,7 +2,7 @@
 
 A day is a new deployment, and rounds of overlapping faults and operations under a random workload. A day with a finding
 keeps its folder, with the logs and a schedule that --replay runs again. Real processes are not deterministic, so that
-can take several tries. Exit status: 1 after a finding, 2 if the search cannot run here.
+can take several tries. Exit status: 1 after a finding, 77 if the search cannot run here.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from tests.lab.search.summary import Outcome, summarise
 
 UNSHARE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
 ROUND_LIMIT_S = 600
+CANNOT_RUN = 77
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -72,7 +73,7 @@ def run(options: argparse.Namespace) -> int:
             by_server = {server: Programs(programs.server_program(server), product) for server in needed}
         except programs.Missing as missing:
             print(f"The search cannot run: {missing}", file=sys.stderr)
-            return 2
+            return CANNOT_RUN
         outcomes = list(_search(options, by_server))
     bad = sum(bool(one.findings) for one in outcomes)
     print(f"\n{summarise(outcomes)}\n\n{bad} of {len(outcomes)} days had a finding.")
