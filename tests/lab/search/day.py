@@ -40,6 +40,7 @@ NOTICE_S = 20
 RECONNECT_S = 10
 """A client needs at most this long to give up a dead connection, and to find a master that works."""
 FLUSH_S, STALL_S = 2.5, 1.0
+DECISIONS = ("data-conflict", "trio-sentinel rescue")
 
 
 class Player:
@@ -205,15 +206,17 @@ class Player:
         return is_promised and sum("server" in kinds for kinds in self.hardware.replaced.values()) <= self.day.minority
 
     def _judge_outage(self, seen: str) -> None:
-        """Only the loss of most disks may need an operator. ``status`` must then say so, and the data must be there."""
+        """Only the loss of most disks may need an operator. ``status`` must then ask for a decision about the data,
+        and the data must be there."""
         self.outcome.totals["rounds without recovery"] += 1
-        if len(self.hardware.replaced) <= self.day.minority:
+        status = self.site.operate("status", "--json")
+        if len(self.hardware.replaced) <= self.day.minority or not any(one in status.stdout for one in DECISIONS):
             is_serving = self.clients.load == "idle" or time.monotonic() - self.clients.served_at_s < RECONNECT_S
             self._find(Finding("diverged" if is_serving else "no-master", seen))
             return
         self.outcome.totals["of those, after most hosts had lost a disk"] += 1
         self._excuse("it needs an operator")
-        if self.site.operate("status").returncode == 0:
+        if status.returncode == 0:
             self._find(Finding("false-ok", f"status says ok, but the search has {seen}"))
         for host in self.site.hosts:
             with suppress(OSError, NotYet):
