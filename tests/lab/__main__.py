@@ -74,7 +74,7 @@ SCENARIOS = {
 def main(words: list[str]) -> int:
     if not words or words[0] not in SCENARIOS:
         print("make lab ARGS='SCENARIO [--help]'")
-        print(*(f"  {name:12}{scenario.summary}" for name, scenario in SCENARIOS.items()), sep="\n")
+        print(*(f"  {name:14}{scenario.summary}" for name, scenario in SCENARIOS.items()), sep="\n")
         return 0 if words in ([], ["--help"], ["-h"]) else 2
     name, scenario = words[0], SCENARIOS[words[0]]
     module = importlib.import_module(f"tests.lab.{scenario.module}")

@@ -20,10 +20,6 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-
 from tests.lab.harness.connection import Conn
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, cut_links, open_machines, restore_links
 from tests.lab.harness.processes import ANSWER_SECONDS, Address, Child
@@ -200,25 +196,6 @@ class Generated:
         (path,) = self.folder.glob(f"passwords/*/{user}")
         return path.read_text().strip()
 
-    def ask(self, address: str, port: int, *words: object, user: str = "operator") -> Any:
-        """The reply that a client on `outside` gets, as redis-py parses it."""
-        client = redis.Redis(
-            address,
-            port,
-            username=user,
-            password=self.password(user),
-            ssl=True,
-            ssl_ca_certs=str(self.ca),
-            ssl_cert_reqs=ssl.CERT_REQUIRED,
-            protocol=2,
-            decode_responses=True,
-            socket_timeout=ANSWER_SECONDS,
-            socket_connect_timeout=2,
-            retry=Retry(NoBackoff(), 0),
-        )
-        with self.outside.inside(), client:
-            return client.execute_command(*words)
-
     def connect(self, address: Address, user: str, timeout_s: float | None, connect_s: float = 1.0) -> Conn:
         """From `outside`. A client library would take CPU time from the servers, for a TLS context each time."""
         with self.outside.inside():
@@ -276,21 +253,10 @@ class Generated:
         return wait_until(self.settled_master, "the deployment has settled", seconds=SETTLE_S, pause=1)
 
     def wait_healthy(self, seconds: float = 120) -> Host:
-        """The master's host, once all sentinels know everybody and agree, and all replicas are in sync."""
-        others = len(self.hosts) - 1
+        """Wait for `settled_master`, and for ``status`` to agree."""
 
         def healthy() -> Host:
-            views = set()
-            for host in self.hosts:
-                view = self.ask(host.address, SENTINEL_PORT, "SENTINEL MASTER", NAME)
-                view = view if isinstance(view, dict) else dict(zip(view[::2], view[1::2], strict=True))
-                counts = (int(view["num-slaves"]), int(view["num-other-sentinels"]))
-                check(view["flags"] == "master" and counts == (others, others), f"{host}: {view}")
-                views.add(view["ip"])
-            check(len(views) == 1, views)
-            (master,) = (host for host in self.hosts if host.address in views)
-            info = self.ask(master.address, SERVER_PORT, "INFO", "replication")
-            check([info.get(f"slave{n}", {}).get("state") for n in range(others)] == ["online"] * others, info)
+            master = self.settled_master()
             status = self.operate("status")
             check(status.returncode == 0, status.stdout + status.stderr)
             return master

@@ -97,7 +97,7 @@ class Writer(NamedTuple):
 
     def outcome(self, site: Generated, master: Host, span: tuple[float, float]) -> Outcome:
         written = {item for item, _ in _notes(self.service, "written")}
-        kept = site.ask(master.address, SERVER_PORT, "LRANGE", self.key, 0, -1, user="app")
+        kept = site.call(master, SERVER_PORT, "LRANGE", self.key, 0, -1, user="app")
         return _outcome(self.service, "written", written, [re.findall(r"item-\d+", one)[0] for one in kept], span)
 
 

@@ -83,7 +83,7 @@ FAULTS = {one.__name__.replace("_", "-"): one for one in (stall, switchover, par
 
 def _wait_replaced(site: Generated, master: Host) -> None:
     def is_replaced() -> bool:
-        return any(site.ask(one.address, SERVER_PORT, "ROLE")[0] == "master" for one in site.others(master))
+        return any(site.call(one, SERVER_PORT, "ROLE")[0] == "master" for one in site.others(master))
 
     wait_until(is_replaced, f"{master} is replaced", pause=1)
 
@@ -132,8 +132,8 @@ def _play(site: Generated, fault: str, label: str, options: argparse.Namespace) 
         print(f"{fault}: {one.name}: {outcome}", file=sys.stderr)
         if _is_bad(one, outcome, has_moved=master is not old):
             failures.append(f"{one.name}: {outcome} ({fault})")
-    _, keys = site.ask(master.address, SERVER_PORT, "SCAN", 0, "COUNT", 1_000_000, user="app")  # app lacks FLUSHDB
-    site.ask(master.address, SERVER_PORT, "DEL", *keys, user="app")
+    _, keys = site.call(master, SERVER_PORT, "SCAN", 0, "COUNT", 1_000_000, user="app")  # app lacks FLUSHDB
+    site.call(master, SERVER_PORT, "DEL", *keys, user="app")
     return outcomes, failures
 
 

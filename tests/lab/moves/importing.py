@@ -143,7 +143,7 @@ def interrupt(new: Generated, old: Old, faults: list[str]) -> None:
 
         def has_ended(master: Host = master) -> bool:
             address = _master_address(new, new.others(master)[0])
-            return new.ask(address, SERVER_PORT, "INFO", "replication")["role"] == "master"
+            return any(new.info(one)["role"] == "master" for one in new.hosts if one.address == address)
 
         wait_until(has_ended, "the copy has ended", seconds=LIMIT_S, pause=0.5)
         if fault == "partition":
@@ -156,12 +156,12 @@ def interrupt(new: Generated, old: Old, faults: list[str]) -> None:
 
 
 def _is_demoted(new: Generated, host: Host) -> bool:
-    follows = new.ask(host.address, SERVER_PORT, "INFO", "replication").get("master_host")
+    follows = new.info(host).get("master_host")
     return follows == _master_address(new, host)
 
 
 def _master_address(new: Generated, asked: Host) -> str:
-    return new.ask(asked.address, SENTINEL_PORT, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)[0]
+    return new.call(asked, SENTINEL_PORT, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)[0]
 
 
 def check_afterwards(new: Generated, master: Host, acknowledged: dict[str, float]) -> None:
@@ -191,10 +191,10 @@ def run(options: argparse.Namespace) -> int:
         master = new.wait_healthy()
         old.wait_master(port)
         old.ask(port, "MSET", *(word for number in range(KEYS) for word in (f"key:{number}", f"value:{number}")))
-        new.ask(master.address, SERVER_PORT, "CONFIG", "SET", "key-load-delay", LOAD_DELAY_US)
-        new.ask(master.address, SERVER_PORT, "CONFIG", "SET", "loading-process-events-interval-bytes", 1024)
+        new.call(master, SERVER_PORT, "CONFIG", "SET", "key-load-delay", LOAD_DELAY_US)
+        new.call(master, SERVER_PORT, "CONFIG", "SET", "loading-process-events-interval-bytes", 1024)
         run_import(new, old, port)
-        new.ask(master.address, SERVER_PORT, "CONFIG", "SET", "key-load-delay", 0)
+        new.call(master, SERVER_PORT, "CONFIG", "SET", "key-load-delay", 0)
         interrupt(new, old, [one for one in options.faults if one != "old-failover"])
         if "old-failover" in options.faults:
             old.ask(OLD_SENTINEL, "SENTINEL", "FAILOVER", NAME)

@@ -102,7 +102,7 @@ def restore(site: Generated, master: Host, backup: Path) -> None:
     service = master.services["server"]
 
     def is_in_sync() -> bool:
-        infos = [site.ask(host.address, SERVER_PORT, "INFO", "replication") for host in site.hosts]
+        infos = [site.info(host) for host in site.hosts]
         linked = sum(one.get("master_link_status") == "up" for one in infos)
         return linked == len(infos) - 1 and len({one["master_replid"] for one in infos}) == 1
 

@@ -133,7 +133,7 @@ def replicas_stall(site: Generated, master: Host) -> None:
 
 def frozen_serve(site: Generated, master: Host) -> None:
     with frozen([master.services["server"].pid]):
-        wait_until(lambda: site.ask(master.address, SERVER_PORT, "ROLE")[0] == "slave", "it hands over", pause=0.5)
+        wait_until(lambda: site.call(master, SERVER_PORT, "ROLE")[0] == "slave", "it hands over", pause=0.5)
         time.sleep(STALL_S)  # the clients must move without its help
 
 
@@ -148,14 +148,14 @@ def frozen(pids: list[int]) -> Iterator[None]:
 
 def fork(site: Generated, master: Host) -> None:
     """With 1 GB of data, which stays: so this fault comes last."""
-    for part in range(20) if site.ask(master.address, SERVER_PORT, "INFO", "memory")["used_memory"] < 2**30 else ():
-        site.ask(master.address, SERVER_PORT, "EVAL", FILL, 0, part, user="app")
-    forks = site.ask(master.address, SERVER_PORT, "INFO")["total_forks"]
-    site.ask(master.address, SERVER_PORT, "BGSAVE SCHEDULE")
+    for part in range(20) if int(site.info(master)["used_memory"]) < 2**30 else ():
+        site.call(master, SERVER_PORT, "EVAL", FILL, 0, part, user="app")
+    forks = int(site.info(master)["total_forks"])
+    site.call(master, SERVER_PORT, "BGSAVE", "SCHEDULE")
 
     def has_saved() -> bool:
-        info = site.ask(master.address, SERVER_PORT, "INFO")
-        return info["total_forks"] > forks and not info["rdb_bgsave_in_progress"]
+        info = site.info(master)
+        return int(info["total_forks"]) > forks and info["rdb_bgsave_in_progress"] == "0"
 
     wait_until(has_saved, "the dump is saved", seconds=120, pause=0.5)
 
@@ -206,7 +206,7 @@ def run(options: argparse.Namespace) -> int:
                 if any((tally := jobs.finish())[1:]) and master is before and name != "crash":
                     wrong.append(f"{name}: {tally}")
             writers.stop()
-            present = set(map(int, site.ask(master.address, SERVER_PORT, "SMEMBERS", name, user="app")))
+            present = set(map(int, site.call(master, SERVER_PORT, "SMEMBERS", name, user="app")))
             lost, applied = writers.acknowledged.keys() - present, writers.unanswered & present
             counts = (failovers, len(writers.acknowledged), len(lost), len(writers.unanswered), len(applied))
             seconds = f"{statistics.median(gaps_s):.1f}, {max(gaps_s):.1f}"
