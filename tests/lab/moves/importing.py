@@ -152,7 +152,7 @@ def interrupt(new: Generated, old: Old, faults: list[str]) -> None:
             run_import(new, old, OLD_PORTS[0], "--abort")
         new.wait_healthy()
         run_import(new, old, OLD_PORTS[0], "--finish", status=3, says="--replace")
-        run_import(new, old, OLD_PORTS[0], "--replace")
+        run_import(new, old, OLD_PORTS[0], "--replace", *(["--discard-new-writes"] if fault == "partition" else []))
 
 
 def _is_demoted(new: Generated, host: Host) -> bool:

@@ -142,7 +142,7 @@ def test_replace_deletes_nothing_if_it_must_refuse(lab: Lab, capsys: pytest.Capt
     master.ask("SET", "kept", "1")
 
     def refused(why: str) -> None:
-        assert run(old, sentinel, "--replace") == 3
+        assert run(old, sentinel, "--replace", "--discard-new-writes") == 3
         assert master.ask("EXISTS", "kept")
         assert why in capsys.readouterr().err
 

@@ -25,7 +25,7 @@ BEFORE = {
     "": [],
     "--finish": [""],
     "--abort": ["", "killed --finish"],
-    "--replace": ["", "--abort"],
+    "--discard-new-writes --replace": ["", "--abort"],
     "--abort --discard-new-writes": ["", "--finish"],
     "--replace --discard-new-writes": ["", "--finish"],
 }

@@ -40,7 +40,7 @@ def make_parser() -> access.Parser:
     add("--replace", action="store_true", help="first delete all keys of the new deployment")
     add("--check", action="store_true", help="only show the state of the import, and compare the servers")
     add = parser.add_argument
-    add("--discard-new-writes", action="store_true", help="with --abort or --replace: lose all writes since --finish")
+    add("--discard-new-writes", action="store_true", help="with --abort or --replace: lose writes that SOURCE lacks")
     add("--ignore-modules", action="store_true", help="copy although the new servers lack modules of SOURCE")
     add("--writers-stopped", action="store_true", help="with --finish: only check that no client writes to SOURCE")
     add = parser.add_argument_group("the old master").add_argument

@@ -69,7 +69,8 @@ def _choose(facts: Facts, request: Request) -> Action:
     # An abort must work if the source is lost, but a wrong password must not leave it fenced.
     aborts_alone = action is Action.ABORT and (facts.is_source_gone or facts.stage is not Stage.CUTOVER)
     lacks_source = facts.problem and not (aborts_alone or action is Action.CONFIRM)
-    lacks_consent = action.discards_writes and not request.discards_writes
+    needs_consent = action.discards_writes or (action.erases and facts.may_have_unique_keys)
+    lacks_consent = needs_consent and not request.discards_writes
     if action is Action.REFUSE or lacks_source or lacks_consent or (action.erases and facts.may_be_only_copy):
         raise _refusal(facts)
     return action

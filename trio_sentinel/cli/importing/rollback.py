@@ -32,7 +32,7 @@ async def abort(
         say(f"{target.name} keeps its {keys}, and accepts writes. Nothing is copied in either direction.")
         if facts.is_own_source and not (facts.problem or facts.may_be_only_copy):
             say(f"All clients must use {source.address}.")
-            say("To erase those keys and import again, repeat the command with --replace instead of --abort")
+            say("To erase those keys and import again, repeat the command with --replace --discard-new-writes")
     else:
         say(f"{target.name} is not copying another server")
         foreign = f"{source.address} is fenced, perhaps by a cutover to another deployment. If not:\n{LIFT}"

@@ -64,6 +64,14 @@ class Facts:
         is_emptied = bool(self.old) and not servers.keys_by_database(self.old)
         return is_emptied and self.keys > 0 and self.note is not None
 
+    @property
+    def may_have_unique_keys(self) -> bool:
+        """Whether the new master has keys other than a live copy, or an unfinished one of this source. Offsets cannot
+        show that clients have written nothing, because pings and hellos raise them too."""
+        if self.copied is not None:
+            return self.keys > 0 and self.new.get("master_link_status") != "up"
+        return self.keys > 0 and not (self.stage is Stage.COPYING and self.is_own_source)
+
 
 def _replication_ids(info: Fields) -> set[str]:
     return {one for name in ("master_replid", "master_replid2") if (one := info.get(name, "")).strip("0")}
@@ -105,7 +113,7 @@ class Action(enum.StrEnum):
 
     @property
     def discards_writes(self) -> bool:
-        """Whether it needs ``--discard-new-writes``."""
+        """Whether it always needs ``--discard-new-writes``."""
         return self in (Action.ROLLBACK, Action.START_OVER)
 
 
@@ -164,7 +172,7 @@ def _while_copying(facts: Facts) -> State:
 
 # ---------------------------------------------------------------- the state in words, with the next step
 
-_REPLACE: Final = "To delete all its keys, including any that exist nowhere else, repeat the command with --replace"
+_REPLACE: Final = "To delete all its keys, including any that exist nowhere else, repeat the command with {replace}"
 _ROLLBACK: Final = (
     "A rollback loses every write that {name} has accepted. "
     "If you must, stop its clients, and repeat the command with --abort --discard-new-writes"
@@ -248,6 +256,7 @@ def describe(facts: Facts) -> str:
             copied=facts.copied,
             noted=facts.note and facts.note.source,
             writes=_writes(facts),
+            replace="--replace --discard-new-writes" if facts.may_have_unique_keys else "--replace",
         ).rstrip()
         for line in texts
     )

@@ -21,7 +21,7 @@ def _no_certificate_files(monkeypatch):
     ("state", "options"),
     [
         (states.empty, ""),
-        (states.occupied, "--replace"),
+        (states.occupied, "--replace --discard-new-writes"),
         (states.copy_broken, "--replace"),
         (states.cutover_unverified, "--replace --discard-new-writes"),
         (states.finished, "--replace --discard-new-writes"),
@@ -84,7 +84,7 @@ OBSTACLES = {
 def test_replace_erases_nothing_if_the_copy_would_fail(both, cause):
     both.new.write()
     OBSTACLES[cause](both)
-    both.refuses("--replace", cause)
+    both.refuses("--replace --discard-new-writes", cause)
 
 
 def test_the_fences_stay_if_a_new_copy_would_fail(both):
@@ -220,7 +220,7 @@ def test_a_master_that_verifies_its_clients_keeps_its_ca(both):
 def test_servers_without_tls_can_copy_only_without_it(both):
     for server in both.news:
         server.settings = {name: value for name, value in server.settings.items() if not name.startswith("tls")}
-    both.refuses(f"--replace {TLS}", "refuses CONFIG SET")
+    both.refuses(f"--replace --discard-new-writes {TLS}", "refuses CONFIG SET")
     both.expect(DONE)
 
 

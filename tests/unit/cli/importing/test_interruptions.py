@@ -37,7 +37,8 @@ def test_an_old_failover_loses_no_write(both):
 
 
 @pytest.mark.parametrize(
-    ("state", "options"), [(empty, ""), (occupied, "--replace"), (finished, "--replace --discard-new-writes")]
+    ("state", "options"),
+    [(empty, ""), (occupied, "--replace --discard-new-writes"), (finished, "--replace --discard-new-writes")],
 )
 def test_a_killed_copy_can_be_repeated(both, state, options):
     for _ in both.at_each_change(state, options, both.kill):

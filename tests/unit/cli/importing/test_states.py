@@ -27,7 +27,7 @@ def test_the_command_leaves_the_settings_and_files_from_which_the_other_tests_st
     ("state", "source", "name", "refused"),
     [
         (states.empty, "old", "empty", ["--finish"]),
-        (states.occupied, "old", "occupied", ["", "--finish"]),
+        (states.occupied, "old", "occupied", ["", "--finish", "--replace"]),
         (states.source_lost, "old", "source lost", ["", "--finish", "--check", START_OVER]),
         (states.copying, "other", "source unrelated", ["", "--finish"]),
         (states.copying, "mistyped", "copying", ["", "--finish", START_OVER]),
@@ -75,11 +75,42 @@ def test_the_only_copy_is_never_erased_even_if_it_is_one_key(both, state):
     assert "--replace" not in both.said
 
 
+def finished_without_record_or_fence(both):
+    """Version 0.3.0 has cut over, and the old master has restarted since."""
+    states.fence_lost(both)
+    for server in both.news:
+        server.settings[TITLE] = "{title}"
+
+
+def used_after_losing_the_source(both):
+    states.source_lost(both)
+    both.expect(WARNED, "--abort")
+    assert both.new.write()
+    both.old.restart()
+
+
+@pytest.mark.parametrize(
+    ("state", "source"),
+    [
+        (finished_without_record_or_fence, "old"),
+        (used_after_losing_the_source, "old"),
+        (states.source_lost, "other"),
+        (states.copy_broken, "other"),
+    ],
+)
+def test_keys_that_may_exist_nowhere_else_are_erased_only_on_request(both, state, source):
+    both.has_writer = False
+    state(both)
+    both.refuses("--replace", f"repeat the command with {START_OVER}", source)
+    both.expect(DONE, START_OVER, source=source)
+    assert both.new.keys == both.servers[source].keys
+
+
 def test_an_empty_source_can_be_imported_if_no_imported_key_is_lost(both):
     both.has_writer = False
     both.old.flush()
     both.new.write()
-    for options in ("--replace", "--abort", "--replace"):
+    for options in (START_OVER, "--abort", "--replace"):
         both.expect(DONE, options)
 
 
