@@ -48,13 +48,24 @@ def test_a_cutover_that_a_failover_has_ended_is_reported_until_the_next_step(dur
     assert not is_unverified(made)
 
 
-@pytest.mark.xfail(strict=True, reason="without durable mode, a sentinel does not read the titles when it starts")
 def test_a_restarted_sentinel_reports_an_unverified_cutover() -> None:
     made = failed_over_during_cutover()
     made.kill("s1")
     made.restart("s1")
     made.advance(11)
     assert is_unverified(made)
+
+
+@pytest.mark.parametrize("durable", [0, 1])
+def test_a_finished_cutover_is_not_reported_as_unverified_before_its_record_is_read(durable: int) -> None:
+    made = importing(durable)
+    record(made, 2, "cutover")
+    made.advance(11)
+    record(made, 3, "finished")
+    servers(made)[0].obey_replicaof(None)
+    for _ in range(1200):
+        made.advance(0.001)
+        assert not is_unverified(made)
 
 
 def test_a_finished_cutover_is_no_problem_even_if_a_replica_has_missed_its_end() -> None:

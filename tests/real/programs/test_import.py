@@ -136,6 +136,23 @@ def test_without_a_fence_nothing_is_claimed_of_later_writes(
     assert master.client.keys() == ["early"]
 
 
+def test_a_server_may_deny_the_reading_of_its_title(lab: Lab) -> None:
+    master = lab.server()
+    master.deny("config|get")
+    lab.replicas_of(master, 100)
+    sentinel = lab.sentinel(Kind.OURS, Monitor(master.port, quorum=1))
+
+    def calls(command: str, field: str) -> int:
+        return int(master.info("commandstats").get(f"cmdstat_{command}", {}).get(field, 0))
+
+    lab.wait_until(lambda: calls("config|get", "rejected_calls"), "the title is requested")
+    hellos = calls("publish", "calls")
+    lab.wait_until(lambda: calls("publish", "calls") > hellos + 2, "the sentinel continues")
+    assert sentinel.master()["flags"] == "master"
+    said = f"{sentinel.log()} {sentinel.info()}"
+    assert "NOPERM" not in said and "config|get" not in said
+
+
 def test_replace_deletes_nothing_if_it_must_refuse(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     old = lab.server()
     master, _, sentinel = deployment(lab)

@@ -201,7 +201,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
             poll_ms = min(poll_ms, markers.read(s, master, observed, effects), relays.probe(s, observed, effects))
         if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
-        if observed.file_start is not None or observed.run_id_changed_at_ms is not None:
+        if observed.file_start is not None or observed.polling.sent_at_ms == s.now_ms:
             fence.ask_title(s, observed, effects)
         hello_ms = hellos.server_due_ms(s, master, observed)
         covered_ms = hellos.covers_ms(s, master, observed) if hello_ms <= s.now_ms else 0

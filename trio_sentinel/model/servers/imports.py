@@ -70,9 +70,9 @@ def unfinished(s: Situation, master: Master) -> Migration | None:
 
 
 def unverified_cutover(s: Situation, master: Master) -> Iterator[Reason]:
-    """That the copy has ended during a cutover. The master's title must be known, because a replica may have missed the
-    last record."""
-    if master.role is Role.MASTER and TITLE_SETTING in s.server(master).durability.settings:
+    """That the copy has ended during a cutover. The master's title must have been read since its promotion, which
+    comes with the last record. A replica may have missed that record."""
+    if master.role is Role.MASTER and s.server(master).durability.title_read_at_ms >= master.role_since_ms:
         if (note := unfinished(s, master)) is not None and note.stage is Stage.CUTOVER:
             yield because(Code.CUTOVER_UNVERIFIED, source=note.source, master=master.name)
 

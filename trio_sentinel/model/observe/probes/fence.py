@@ -64,9 +64,9 @@ def _awaits_new_title(s: Situation, observed: ServerObservation) -> bool:
 
 
 def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Ask for the title of a restarted server, unless `ask` does. A loss report waits for that of a server with an
-    append-only file (``file_starts.py``). Any other is requested with the next INFO, and so is one that reports a
-    skipped restore, until ``serve`` withdraws that."""
+    """Ask for the title over each new connection, unless `ask` does. A loss report waits for that of a restarted server
+    with an append-only file (``file_starts.py``). Any other is requested with the next INFO, which saves a round trip.
+    So is one that reports a skipped restore, until ``serve`` withdraws that."""
     known, start = observed.durability, observed.file_start
     if known.settings_asked_at_ms is not None or observed.foreign_reason:
         return
@@ -75,6 +75,8 @@ def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) 
     else:
         is_with_info = observed.polling.sent_at_ms == s.now_ms != known.title_asked_at_ms and not observed.loading
         is_new = known.title_asked_at_ms < (observed.run_id_changed_at_ms or -1)
+        if observed.polling.in_flight and identity.is_ours(observed):
+            is_new = is_new or known.title_asked_at_ms < (observed.command.opened_at_ms or 0)
         if not (is_with_info and (is_new or restores.skipped(observed) is not None)):
             return
     known.title_asked_at_ms = s.now_ms
@@ -182,6 +184,8 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         return None
     is_new_title = heard.name == TITLE_SETTING and heard.value != known.settings.get(TITLE_SETTING)
     known.settings[heard.name] = heard.value
+    if heard.name == TITLE_SETTING:
+        known.title_read_at_ms = s.now_ms
     if is_new_title:
         _note_import(s, s.state.masters[observed.master])
     if heard.name == LINK_STATE:
