@@ -100,7 +100,7 @@ def test_without_the_setting_no_server_is_configured(monkeypatch: pytest.MonkeyP
     take = FakeServer.take
     monkeypatch.setattr(FakeServer, "take", lambda self, *args: (sent.add(type(args[1])), take(self, *args))[1])
     deployment(durable_replicas=0).advance(30)
-    assert sent == {fx.SendPing, fx.PollInfo, fx.SayHello}
+    assert sent == {fx.SendPing, fx.PollInfo, fx.SayHello, fx.ReadSettings}
 
 
 def test_a_fence_that_somebody_removes_is_set_again_but_not_during_a_pause() -> None:
