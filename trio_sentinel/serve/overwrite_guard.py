@@ -91,6 +91,9 @@ class _Source:
     has_answered: bool = False
     report: Report | None = None
     """Its last answer, until that is handled."""
+    own_replid: str | None = None
+    is_copied_unchecked: bool = False
+    """Whether the server's own replication ID has changed since the master's last answer."""
     probe_at_s: float = 0.0
     gap_s: float = RECHECK_S
 
@@ -105,6 +108,8 @@ class _Source:
         return not self.is_flowing or self.gap_s <= 2 * RECHECK_S
 
     def note_link(self, info: Fields) -> None:
+        before, self.own_replid = self.own_replid, str(info.get("master_replid"))
+        self.is_copied_unchecked |= before not in (None, self.own_replid) and not self.is_allowed
         is_flowing = info.get("master_link_status") == "up" and number(info, "master_last_io_seconds_ago") < SILENT_S
         if is_flowing != self.is_flowing:
             self.is_flowing, self.has_answered, self.probe_at_s, self.gap_s = is_flowing, False, 0.0, RECHECK_S
@@ -198,7 +203,7 @@ class OverwriteGuard:
         if (address if address.port else None) != (self._source and self._source.address):
             is_checked, self._unchecked = address != self._unchecked, None
             if is_checked:
-                await self._pins.release()
+                await (self._pins.keep() if self._source and self._source.is_copied_unchecked else self._pins.release())
             self._source = _Source(address, is_allowed=is_checked) if address.port else None
         was_rescued, self._was_rescued = self._was_rescued, False
         if info.get("role") == "master":
@@ -216,6 +221,7 @@ class OverwriteGuard:
         source.note_link(info)
         report, source.report = source.report, None
         if report is not None:
+            source.is_copied_unchecked = False
             return await self._judge(session, info, source, report, claim)
         if source.take_turn(trio.current_time()) and not await _is_importing(session):
             if source.is_racing:
@@ -252,7 +258,7 @@ class OverwriteGuard:
             # It can finish a copy between any two commands, and a master takes a new replication ID for its first
             # replica. So only answers from after the detach show whose data the server has.
             own, master = await session.info("replication"), await ask_master(source.address, self._access)
-            if own is None or master is None or own.get("master_replid") in master.replids:
+            if own is None or master is None or not master.replids or own.get("master_replid") in master.replids:
                 await self._pins.keep()
             else:
                 self._log(Level.WARNING, _why_detached(source.address, found))

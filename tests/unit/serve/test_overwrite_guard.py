@@ -171,6 +171,17 @@ async def test_a_replica_that_wins_the_race_during_the_check_leaves_its_files(
     assert site.kept == [WRITE]
 
 
+@pytest.mark.parametrize("has_copied", [False, True])
+async def test_an_election_keeps_the_files_from_before_an_unchecked_copy(site, nursery, has_copied, autojump_clock):
+    await site.run(nursery)
+    await site.lose_master()
+    site.replica.info["master_replid"] = "other" if has_copied else "ours"
+    await trio.sleep(1)
+    site.replica.info |= {"role": "master", "master_port": "0", "master_replid": "promoted"}
+    await trio.sleep(1)
+    assert site.kept == [WRITE] * has_copied
+
+
 async def test_an_operator_can_attach_a_detached_server(site: Site, nursery, autojump_clock) -> None:
     site.new_master(REBUILT, "other")
     await site.guard.before_start(OTHER)
