@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.sim.test_durable import report, servers
+from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records import provenance
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -43,13 +44,16 @@ class Site(Deployment):
             self.kill(self.sentinels[host], power=True)
 
     def boot(self, host: int, *, rebuilt: bool = False, wait_s: float = 0) -> None:
-        sentinel = self._sentinel(self.sentinels[host])
         if rebuilt:
-            first = MasterSnapshot(name=self.name, address=self.servers[0], settings=self.settings)
-            self.replace_state(sentinel, replace(sentinel.disk, current_epoch=0, masters=(first,)))
+            self.lose_state(self.sentinels[host], self.servers[0])
         self.restart(self.sentinels[host])
         self.restart(self.servers[host], empty=rebuilt)
         self.advance(wait_s)
+
+    def lose_state(self, name: str, configured_master) -> None:
+        sentinel = self._sentinel(name)
+        first = MasterSnapshot(name=self.name, address=configured_master, settings=self.settings)
+        self.replace_state(sentinel, replace(sentinel.disk, current_epoch=0, masters=(first,)))
 
     def replace_state(self, sentinel, state) -> None:
         """With a new ID, or the checker would object that the sentinel has forgotten its votes."""
@@ -272,3 +276,109 @@ def test_rebuilt_sentinels_that_authenticate_meet_the_survivor_without_a_master(
         site.boot(host, rebuilt=True)
     site.advance(60)
     assert servers(site)[1].accepts_writes and site.copies()[:2] == [True, True]
+
+
+@BOTH_SETUPS
+def test_a_rebuilt_host_joins_although_the_first_master_stays_dead(durable) -> None:
+    site = Site(durable, authenticates=True)
+    switch_over(site, 2)
+    site.power_off(0, 1)
+    site.boot(1, rebuilt=True, wait_s=60)
+    assert site._sentinel("s2").master(site.name).address == site.servers[2]
+    assert servers(site)[2].accepts_writes and site.copies()[1]
+
+
+def test_a_sentinel_of_another_deployment_at_a_peers_address_keeps_its_master() -> None:
+    site = Site(0, authenticates=True)
+    switch_over(site, 1)
+    site.kill("s3")
+    site.advance(15)
+    theirs = site.cluster.add_server("192.0.2.11", None, master_name=site.name)
+    theirs.cluster = site.cluster
+    site.lose_state("s3", theirs.address)
+    site.restart("s3")
+    site.advance(20)
+    site.kill(theirs.address)
+    site.advance(30)
+    known = site._sentinel("s3").master(site.name)
+    assert (known.address, known.voters) == (theirs.address, 1)
+
+
+def before_a_failover_that_the_first_host_misses() -> Site:
+    """The third server will be promoted, and the second will need long to save its copy of that."""
+    site = Site(1, authenticates=True)
+    old, replica, _ = servers(site)
+    replica.priority = 200
+    site.advance(11)
+    replica.hardware = Hardware(data_bytes=10**8)
+    site.partition([old.address, "s1"])
+    site.kill(replica.address)
+    site.restart(replica.address)
+    return site
+
+
+def lose_the_successor_after_a_write(site: Site) -> None:
+    _, replica, new = servers(site)
+    site.advance_until(lambda: new.accepts_writes and replica.link_up, 40)
+    site._relay = True
+    site.written = site.write(new.address)
+    site.kill(new.address, power=True)
+    site.kill(replica.address)
+
+
+def test_a_delayed_report_does_not_prove_that_its_sender_has_promoted_nobody() -> None:
+    site = before_a_failover_that_the_first_host_misses()
+
+    def leaders() -> list[str]:
+        return [one.sentinel for one in site.events if isinstance(one.event, e.LeaderElected)]
+
+    site.advance_until(leaders)
+    leader, voter = ("s2", "s3") if leaders()[0] == "s2" else ("s3", "s2")
+    site.advance(0.1)
+    site.kill(voter)
+    lose_the_successor_after_a_write(site)
+    site.kill(leader, power=True)
+    site.kill(site.servers[0])
+    for one in (*site.servers[:2], voter):
+        site.restart(one)
+    site.cluster.cut.difference_update([link for link in site.cluster.cut if site._host(leader) not in link])
+    site.advance(8)
+    site.heal()
+    site.advance(40)
+    site.restart(leader)
+    site.restart(site.servers[2])
+    site.advance(40)
+    assert site.copies() == [True] * 3
+
+
+def test_a_sentinel_that_has_lost_its_votes_is_no_witness() -> None:
+    site = before_a_failover_that_the_first_host_misses()
+    lose_the_successor_after_a_write(site)
+    site.kill("s3", power=True)
+    site.kill("s2")
+    site.heal()
+    site.lose_state("s2", site.servers[0])
+    site.restart("s2")
+    site.advance(12)
+    site.kill(site.servers[0])
+    site.restart(site.servers[0])
+    site.advance(3)
+    site.boot(1, wait_s=50)
+    site.boot(2, wait_s=50)
+    assert site.copies() == [True] * 3
+
+
+def test_a_dead_leaders_delayed_report_is_no_witness_although_a_rebuilt_sentinel_repeats_its_epoch() -> None:
+    site = Site(1, authenticates=True)
+    servers(site)[1].priority = 200
+    site.advance(11)
+    site.partition([site.servers[0], "s1"])
+    lose_the_successor_after_a_write(site)
+    site.kill(site.servers[0])
+    site.restart(site.servers[0])
+    site.kill("s3", power=True)
+    site.kill("s2")
+    site.heal()
+    site.boot(1, rebuilt=True, wait_s=50)
+    site.boot(2, wait_s=50)
+    assert site.copies() == [True] * 3

@@ -247,6 +247,8 @@ class Members(Struct, frozen=True):
     votes: tuple[Epoch, tuple[RunId, ...]] | None = None
     """The sender's config epoch, and the candidates that it has voted for since. None if it does not know them all, or
     has itself chosen a successor."""
+    leader_epoch: Epoch = 0
+    """The epoch of the sender's last vote."""
 
 
 class RelayAnswer(enum.Enum):

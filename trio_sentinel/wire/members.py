@@ -31,16 +31,18 @@ class _Message(msgspec.Struct, omit_defaults=True):
     good_relays: list[_Server] = []
     newest_replid: Annotated[str, msgspec.Meta(max_length=64)] | None = None
     votes: tuple[int, tuple[RunId, ...]] | None = None
+    leader_epoch: int = 0
 
 
 _LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
+_PLAIN: Final = ("newest_replid", "votes", "leader_epoch")
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    told = _Message(members.sender, encode(members.master), members.confirmations, [], votes=members.votes)
+    told = _Message(members.sender, encode(members.master), members.confirmations, [])
     fields = {name: [*map(str, getattr(members, name))] for name in _LISTS}
-    return _MESSAGE + msgspec.json.encode(replace(told, **fields, newest_replid=members.newest_replid))
+    return _MESSAGE + msgspec.json.encode(replace(told, **fields, **{name: getattr(members, name) for name in _PLAIN}))
 
 
 def in_message(payload: bytes) -> Members | None:
@@ -51,6 +53,6 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    members = Members(RunId(told.sender), decode(told.master), told.confirmations, (), newest_replid=told.newest_replid)
+    members = Members(RunId(told.sender), decode(told.master), told.confirmations, ())
     fields = {name: tuple(filter(None, map(Address.read, getattr(told, name)))) for name in _LISTS}
-    return replace(members, **fields, votes=told.votes)
+    return replace(members, **fields, **{name: getattr(told, name) for name in _PLAIN})

@@ -216,15 +216,13 @@ def test_it_does_not_stand_in_for_a_missing_replica_or_one_that_has_only_restart
         assert view.result is Code.MISSING_REPLICA
 
 
-@pytest.mark.parametrize("flaw", [None, "third candidate", "unknown votes", "own choice", "newer epoch", "old report"])
+@pytest.mark.parametrize("flaw", [None, "third candidate", "unknown votes", "own choice", "newer epoch"])
 def test_it_stands_in_for_a_damaged_replica_only_if_the_votes_exclude_a_successor(flaw) -> None:
     view = View(flushed(), wiped(), silent())
     epoch, me = view.master.config_epoch, view.s.state.my_id
     view.watched.unaccounted_epoch = epoch + (flaw == "own choice")
     flawed = {"third candidate": (epoch, (me, "f" * 40)), "unknown votes": None, "newer epoch": (epoch + 1, ())}
-    view.watched.servers[A].durability.seen_at_ms = NOW - 5
-    at_ms = NOW - 10 * (flaw == "old report")
-    view.with_report(M, A, B, newest_replid=NEW, votes=flawed.get(flaw, (epoch, (me,))), at_ms=at_ms)
+    view.with_report(M, A, B, newest_replid=NEW, votes=flawed.get(flaw, (epoch, (me,))))
     assert view.result == (Code.MISSING_REPLICA if flaw else M)
 
 

@@ -17,6 +17,7 @@ TOLD = Members(
     returning=SERVERS[1:],
     answering=SERVERS[:1],
     newest_replid="b" * 40,
+    leader_epoch=8,
     votes=(7, ("c" * 40,)),
 )
 

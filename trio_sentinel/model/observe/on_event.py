@@ -128,7 +128,10 @@ def _restructure(s: Situation, name: str) -> Iterator[Effect]:
         return
     if name not in s.observations.masters:
         s.observations.masters[name] = MasterObservation(
-            master=name, since_ms=s.now_ms, unaccounted_epoch=master.leader_epoch
+            master=name,
+            since_ms=s.now_ms,
+            unaccounted_epoch=master.leader_epoch,
+            may_have_lost_votes=not master.ledger.entries,
         )
     for address in (master.address, *master.replicas):
         watch_server(s, name, address)
@@ -377,6 +380,8 @@ def _voted(s: Situation, event: e.VoteCast) -> Iterator[Effect]:
     silent = refuses or (since_ms is not None and s.now_ms - since_ms > master.settings.down_after_ms // 2)
     if event.candidate != s.state.my_id and (master.s_down or silent):
         s.observations.voted_at_ms = s.now_ms
+    if s.confirmations(master):  # the leader needs a report from after this vote
+        s.due_sooner += s.observations.masters[master.name].opinions.values()
     if event.candidate == s.state.my_id or event.candidate in master.peers:
         s.observations.masters[master.name].voted_in[event.candidate] = event.epoch
     else:

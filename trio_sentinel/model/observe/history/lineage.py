@@ -302,10 +302,11 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
 
 
 def _is_for_a_predecessor(s: Situation, name: str, named: Address) -> bool:
-    """Whether an unknown sentinel advertises none of our servers, although our master works. It may have had a peer at
-    this address (``hellos.to_successor``), in another deployment with the same secret."""
+    """Whether an unknown sentinel advertises none of our servers. It may have had a peer at this address
+    (``hellos.to_successor``), in another deployment with the same secret. Only a sentinel that has never found its
+    master has nothing better to go by."""
     master = s.state.masters.get(name)
-    if master is None or master.s_down or not s.lineage(master).histories:
+    if master is None or (master.s_down and not s.lineage(master).histories):
         return False
     return not any(s.state.same_address(named, one) for one in (master.address, *master.replicas))
 

@@ -53,6 +53,8 @@ FREE_MS = 4000
 is down: long enough for the next attempt of a leader."""
 CALL_GAP_MS = 1000
 """A sentinel that is not a peer yet is called at most this often."""
+SUCCESSOR_GAP_MS = 3000
+"""The same for whoever has taken a peer's address. It may never have the secret."""
 MAX_CALLED = 4096
 """At most this many calls are remembered."""
 
@@ -277,11 +279,15 @@ def introductions(s: Situation, heard: HelloHeard) -> Iterator[Effect]:
 
 def to_successor(s: Situation, peer: PeerObservation) -> Iterator[Effect]:
     """Say hello to whoever answers at a peer's address, and is not that peer. A sentinel that has lost its state has a
-    new ID, and listens only on the master. While that is down, nothing else would bring it into the quorum."""
+    new ID, and listens only on the master in its file. While that is down, nothing else would bring it back."""
     if trust.may_answer(s.state, peer.run_id, peer.address, proven=peer.proven) or s.state.disk_failing:
         return
+    call = (peer.run_id, peer.address)
+    if s.now_ms - s.observations.called.get(call, -SUCCESSOR_GAP_MS) < SUCCESSOR_GAP_MS:
+        return
     for master in (s.state.masters[name] for name in peer.known_to):
-        if master.s_down and (mine := hello_about(s, master)).master_host:
+        if master.peers[peer.run_id].s_down and (mine := hello_about(s, master)).master_host:
+            s.observations.called[call] = s.now_ms
             yield Introduce(None, peer.address, mine)
 
 

@@ -11,7 +11,7 @@ from trio_sentinel.model.effects import Effect, SendMembers
 from trio_sentinel.model.observations import Opinion, PeerObservation
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.servers import relays
-from trio_sentinel.model.servers.durable import holders, membership
+from trio_sentinel.model.servers.durable import fence, holders, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Members, Millis
@@ -22,6 +22,8 @@ FIRST_REPEAT_MS: Final = 250
 
 def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, effects: list[Effect]) -> Millis:
     """Tell a peer when something has changed, and repeat it; returns when to look again."""
+    timer = s.observations.masters[master.name]
+    timer.may_have_lost_votes = timer.may_have_lost_votes and not fence.is_writable(s, master, s.server(master))
     own = s.state.extras.confirmations(master.name)
     superseded = tuple(one for one in master.ledger.superseded if one != master.address)
     servers = (*membership.members(master), *master.ledger.readers)
@@ -37,6 +39,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
         relays.passing(s, master),
         master.ledger.newest,
         membership.open_votes(s, master),
+        master.leader_epoch,
     )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)

@@ -48,7 +48,7 @@ def _conditions_of(
     def is_covered(observed: ServerObservation) -> bool:
         if _has_new_disk(s, master, observed):
             return membership.is_last_master(s, master)
-        return needs_proof and membership.had_no_successor(s, master, until_ms=observed.durability.seen_at_ms)
+        return needs_proof and membership.had_no_successor(s, master)
 
     damaged = (one for one, its in found.items() if its is Holder.DAMAGED and one in detached)
     covered = [one for one in damaged if is_covered(s.server(master, one))]

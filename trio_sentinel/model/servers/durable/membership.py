@@ -116,31 +116,31 @@ def is_informed(s: Situation, master: Master) -> bool:
 def is_last_master(s: Situation, master: Master) -> bool:
     """Whether a majority of the sentinels has seen the master write the same replication ID, and no successor since.
     Any later election had a vote from one of them."""
-    newest = master.ledger.newest
-    agreeing = sum(told.newest_replid == newest for _, told in _announced(s, master))
-    return newest is not None and is_majority(1 + agreeing, master.voters)
+    return master.ledger.newest is not None and is_majority(1 + len(_witnesses(s, master)), master.voters)
+
+
+def had_no_successor(s: Situation, master: Master) -> bool:
+    """Whether the votes prove that no other server was promoted. Every leader has a vote from each majority. So it is
+    enough that one majority has voted only for sentinels which report that they have chosen no successor."""
+    reports = {s.state.my_id: open_votes(s, master)} | {told.sender: told.votes for told in _witnesses(s, master)}
+    candidates = {one: votes[1] for one, votes in reports.items() if votes and votes[0] == master.config_epoch}
+    return is_majority(sum(set(theirs) <= set(candidates) for theirs in candidates.values()), master.voters)
 
 
 def open_votes(s: Situation, master: Master) -> tuple[Epoch, tuple[RunId, ...]] | None:
     """This sentinel's `Members.votes`."""
     timer, epoch = s.observations.masters[master.name], master.config_epoch
-    if timer.unaccounted_epoch > epoch:
+    if timer.may_have_lost_votes or timer.unaccounted_epoch > epoch:
         return None
     return epoch, tuple(one for one, voted_in in timer.voted_in.items() if voted_in > epoch)
 
 
-def had_no_successor(s: Situation, master: Master, *, until_ms: Millis) -> bool:
-    """Whether the votes prove that no other server was promoted until then. Every leader has a vote from each majority.
-    So it is enough that one majority has voted only for sentinels which report that they have chosen no successor."""
-    newest = master.ledger.newest
-    reports = {s.state.my_id: open_votes(s, master)} | {
-        run_id: told.votes
-        for run_id, told in _announced(s, master)
-        if told.newest_replid == newest and s.opinion(master, run_id).members_at_ms >= until_ms
-    }
-    candidates = {one: votes[1] for one, votes in reports.items() if votes and votes[0] == master.config_epoch}
-    witnesses = sum(set(theirs) <= set(candidates) for theirs in candidates.values())
-    return newest is not None and is_majority(witnesses, master.voters)
+def _witnesses(s: Situation, master: Master) -> list[Members]:
+    """The reports that end with the same replication ID as our ledger. A partition can delay one for any time, so a
+    leader counts only those of peers that have answered in its own election, from after their vote."""
+    epoch = 0 if master.failover is None else master.failover.epoch
+    reports = (told for run_id, told in _announced(s, master) if s.opinion(master, run_id).vote_epoch >= epoch)
+    return [told for told in reports if told.newest_replid == master.ledger.newest and told.leader_epoch >= epoch]
 
 
 # ---------------------------------------------------------------- restarts
