@@ -285,6 +285,12 @@ def test_a_rebuilt_host_joins_although_the_first_master_stays_dead(durable) -> N
     site.power_off(0, 1)
     site.boot(1, rebuilt=True, wait_s=60)
     assert site._sentinel("s2").master(site.name).address == site.servers[2]
+    if durable:  # the two hosts may have replaced the master before they lost power
+        lost = site._sentinel("s1")
+        assert not servers(site)[2].accepts_writes
+        assert report(site, "s3").diagnosis.fallback_command == f"trio-sentinel forget {site.name} {lost.address}"
+        site._sentinel("s3").ask(lambda n: i.ForgetAsked(n, site.name, (lost.own_id,)))
+        site.advance(30)
     assert servers(site)[2].accepts_writes and site.copies()[1]
 
 
@@ -382,3 +388,31 @@ def test_a_dead_leaders_delayed_report_is_no_witness_although_a_rebuilt_sentinel
     site.boot(1, rebuilt=True, wait_s=50)
     site.boot(2, wait_s=50)
     assert site.copies() == [True] * 3
+
+
+def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int) -> Site:
+    """The master on the host `first` has missed its failover to the third host, which is off."""
+    site = Site(1, authenticates=True)
+    switch_over(site, *[first] * bool(first))
+    servers(site)[rebuilt].priority = 200
+    site.advance(11)
+    site.partition([site.servers[first], f"s{first + 1}"])
+    site.advance_until(lambda: servers(site)[2].accepts_writes, 40)
+    site.advance(20)
+    site.written = site.write(site.servers[2])
+    site.advance(1)
+    site.power_off(rebuilt, 2)
+    site.heal()
+    site.boot(rebuilt, rebuilt=True, wait_s=60)
+    return site
+
+
+@pytest.mark.parametrize(("first", "rebuilt"), [(0, 1), (1, 0)])
+def test_a_rebuilt_host_does_not_let_a_replaced_master_confirm_writes(first, rebuilt) -> None:
+    site = rebuild_a_host_next_to_a_replaced_master(first, rebuilt)
+    assert not any(one.accepts_writes for one in servers(site))
+    site.power_off(rebuilt)  # its sentinel now has state, but is still no witness
+    site.boot(rebuilt, wait_s=60)
+    assert not any(one.accepts_writes for one in servers(site))
+    site.boot(2, wait_s=60)
+    assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))

@@ -249,6 +249,8 @@ class Members(Struct, frozen=True):
     has itself chosen a successor."""
     leader_epoch: Epoch = 0
     """The epoch of the sender's last vote."""
+    voters: int = 0
+    """How many sentinels the sender knows, including itself."""
 
 
 class RelayAnswer(enum.Enum):

@@ -8,6 +8,8 @@
    durable mode it starts detached instead, and an election compares it with the others.
 3. The first start of a deployment has nothing to compare. But a sentinel that has lost its state knows of no data
    either, so a majority of the configured sentinels must answer, and none of them may know of any.
+4. Such a sentinel has also forgotten its votes. In durable mode, an empty replica therefore waits for enough others.
+   Attached to a master that has been replaced, it would let that master confirm writes again.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
-from trio_sentinel.model.majorities import majority
+from trio_sentinel.model.majorities import is_majority, majority
 from trio_sentinel.model.records.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
@@ -298,6 +300,7 @@ class AwaitMajority:
     since_s: float | None = None
     """When the time limit began, if there is one. The next step needs it."""
     is_first_start: bool = False
+    needs_witness: bool = False
 
 
 @frozen(kw_only=True)
@@ -346,6 +349,13 @@ def may_be_replaced(votes: Sequence[Vote]) -> bool:
     return any(one.durable and one.leader_epoch > config_epoch for one in votes)
 
 
+def lacks_witnesses(votes: Sequence[Vote]) -> bool:
+    """Whether a majority may have replaced a durable master, although none of these sentinels knows it. One that has
+    lost its state is a witness again once it has met all the others, which have then told it their master."""
+    known = max((min(one.sentinels, one.configured) for one in votes if one.durable), default=0)
+    return is_majority(known - sum(one.sentinels >= known for one in votes), known)
+
+
 def next_step(
     standing: Standing | Address,
     saved: Saved,
@@ -382,6 +392,8 @@ def next_step(
             else evolve(missing, since_s=since_s)
         )
     if not isinstance(standing, Standing):
+        if not saved.any and lacks_witnesses(votes or ()):
+            return AwaitMajority(agreeing=0, needed=0, needs_witness=True)
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
         return Start(master=detach_address.UNASSIGNED if saved.any and may_be_replaced(votes or ()) else named)
     if votes is not None and standing.durable and not is_first_start:

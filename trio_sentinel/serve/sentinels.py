@@ -28,6 +28,7 @@ from trio_sentinel.serve.rules import (
     Replica,
     Standing,
     Vote,
+    lacks_witnesses,
     missing_majority,
     replica_of_info,
     replica_of_sentinel,
@@ -169,7 +170,7 @@ class Sentinels:
                 leader_epoch=max((one.leader_epoch for one in explained_masters(answers[4])), default=0),
             )
             # A sentinel that has lost its state must not cut the others short.
-            if vote.knows_of_data and missing_majority(master, counted()) is None:
+            if vote.knows_of_data and missing_majority(master, counted()) is None and not lacks_witnesses(counted()):
                 nursery.cancel_scope.cancel()
                 return
             for peer in map(address_of, peers):

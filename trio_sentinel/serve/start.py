@@ -64,7 +64,7 @@ async def find_master(
         since_s = step.since_s
         if isinstance(step, AwaitMajority):
             if now_s >= warn_at:
-                log(Level.WARNING, _why_no_majority(named, step, await sentinels.problems()))
+                log(Level.WARNING, _why_no_majority(sentinels.name, named, step, await sentinels.problems()))
                 warn_at = now_s + TELL_S
         else:
             assert isinstance(standing, Standing)
@@ -87,7 +87,12 @@ def _warning_for(start: Start, name: str) -> str:
     return "This master has no data and no known replicas. Starting it empty" if start.lost_data else ""
 
 
-def _why_no_majority(named: Address, step: AwaitMajority, problems: str) -> str:
+def _why_no_majority(name: str, named: Address, step: AwaitMajority, problems: str) -> str:
+    if step.needs_witness:
+        return (
+            f"Cannot start yet: this server is empty, a sentinel is new, and a missing one may know that {named} has "
+            f"been replaced. Bring that one back. If its host is lost for good: trio-sentinel forget {name} SENTINEL"
+        ) + (f". {problems}" if problems else "")
     if not step.needed:
         return "Cannot start yet: this master has no data, and only some sentinels know its replicas"
     if step.is_first_start:

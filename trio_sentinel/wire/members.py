@@ -32,10 +32,11 @@ class _Message(msgspec.Struct, omit_defaults=True):
     newest_replid: Annotated[str, msgspec.Meta(max_length=64)] | None = None
     votes: tuple[int, tuple[RunId, ...]] | None = None
     leader_epoch: int = 0
+    voters: int = 0
 
 
 _LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
-_PLAIN: Final = ("newest_replid", "votes", "leader_epoch")
+_PLAIN: Final = ("newest_replid", "votes", "leader_epoch", "voters")
 
 
 def message(members: Members) -> bytes:

@@ -141,7 +141,7 @@ class View:
     def with_report(self, *servers, peer=P1, at_ms=NOW, is_down=False, **lists):
         """A peer has reported its members."""
         opinion = self.watched.opinions[peer]
-        opinion.members = Members(peer, NAME, self.s.confirmations(self.master), servers, **lists)
+        opinion.members = Members(peer, NAME, self.s.confirmations(self.master), servers, **{"voters": 3} | lists)
         opinion.members_at_ms, self.master.peers[peer].s_down = at_ms, is_down
         return self
 

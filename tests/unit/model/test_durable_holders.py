@@ -210,6 +210,12 @@ def test_the_masters_own_data_stands_in_for_an_emptied_replica(master, newest_re
     assert view.result == expected
 
 
+@pytest.mark.parametrize("voters", [2, 4], ids=["the peer is new", "this sentinel is new"])
+def test_a_sentinel_that_has_not_met_all_the_others_is_no_witness(voters: int) -> None:
+    view = View(running(), wiped(aof_bytes=88), silent()).with_report(M, A, B, newest_replid=NEW, voters=voters)
+    assert view.result is Code.MISSING_REPLICA
+
+
 def test_it_does_not_stand_in_for_a_missing_replica_or_one_that_has_only_restarted() -> None:
     for other in (silent(), dump(replid=OTHER), wiped()):
         view = View(flushed(), other, silent()).with_report(M, A, B, newest_replid=NEW)

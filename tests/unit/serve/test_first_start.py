@@ -67,6 +67,22 @@ async def test_one_sentinel_that_knows_of_data_outweighs_two_without_state(
     assert (DETACHED if isinstance(found, Address) and detach_address.is_mark(found) else found) == expected
 
 
+@pytest.mark.parametrize(
+    ("durable", "third", "expected"),
+    [(1, "down", WAITS), (1, "slow", OTHER), (1, "forgotten", OTHER), (0, "down", OTHER)],
+)
+async def test_an_empty_replica_needs_enough_sentinels_that_remember_their_votes(
+    deployment: Deployment, autojump_clock, durable, third, expected
+) -> None:
+    deployment.report(durable=durable, master=OTHER, replicas={ME: "s_down,slave"})
+    old, rebuilt, missing = deployment.sentinels
+    missing.is_up, missing.delay_s = third == "slow", 0.5
+    for sentinel in (old, rebuilt) if third == "forgotten" else (rebuilt,):
+        del sentinel.peers[SENTINELS[2]]
+    assert await role(deployment) == expected
+    assert expected == OTHER or "trio-sentinel forget mymaster" in deployment.log[0]
+
+
 @pytest.mark.parametrize("durable", [0, 1])
 async def test_a_rebuilt_master_follows_its_successor_although_its_sentinel_has_not_met_the_others(
     deployment: Deployment, autojump_clock, monkeypatch, durable

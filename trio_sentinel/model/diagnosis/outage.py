@@ -129,6 +129,9 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
     if cause := problems.get(Code.NOT_WRITABLE.code):
         if slow_servers.are_awaited(s, master):
             yield diagnosis(problems[Code.SLOW_ROLE_CHANGE.code], step(Step.WAIT_FOR_DISK))
+        if missing := membership.awaited_witnesses(s, master):
+            forget = step(Step.ELSE_FORGET_WITNESS, master=master.name, address=shown(s.state, missing[0]))
+            yield diagnosis(cause, step(Step.START_WITNESS, sentinels=_listed(s, missing)), forget)
         count = profile_of(s.server(master)).good_replicas
         fallback = _at_master(Step.LOWER_MIN_REPLICAS, s, master, count=count)
         fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback

@@ -1041,6 +1041,9 @@ class Step(enum.Enum):
 
     # ---- Bringing back servers and sentinels
     START_HOST = ("Check {hosts}: the host may be off, the network may be down, or the server may hang",)
+    START_WITNESS = (
+        "Bring back {sentinels} and its server. A rebuilt server waits for that sentinel, which may know of a later "
+        "master",)
     START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
     WAKE_SERVER = ("Check the log, load, disk and firewall of {servers}: the host is up, so the server may hang",)
@@ -1094,6 +1097,9 @@ class Step(enum.Enum):
     ELSE_FAIL_OVER = (
         "If that is impossible, wait, or fail over now. This can lose writes: all that only this server has",
         "redis-cli -h {host} -p {port} SENTINEL FAILOVER {master}")
+    ELSE_FORGET_WITNESS = (
+        "If that host is lost for good, forget its sentinel. That gives up any writes that only its server has",
+        "trio-sentinel forget {master} {address}")
     ELSE_FORGET = (
         "If {address} was already gone for good before this outage, forget it. That loses no write",
         "trio-sentinel forget {master} {address}")

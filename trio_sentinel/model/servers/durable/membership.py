@@ -24,6 +24,7 @@ ANNOUNCE_MS: Final = 10_000
 ANNOUNCED_MS: Final = 25_000
 """... and what it has told counts for this long."""
 INFORMED_MS: Final = 3000
+_Votes = tuple[Epoch, tuple[RunId, ...]]
 
 
 def members(master: Master) -> list[Address]:
@@ -116,18 +117,18 @@ def is_informed(s: Situation, master: Master) -> bool:
 def is_last_master(s: Situation, master: Master) -> bool:
     """Whether a majority of the sentinels has seen the master write the same replication ID, and no successor since.
     Any later election had a vote from one of them."""
-    return master.ledger.newest is not None and is_majority(1 + len(_witnesses(s, master)), master.voters)
+    return master.ledger.newest is not None and is_majority(len(_witnesses(s, master)), _voters(s, master))
 
 
 def had_no_successor(s: Situation, master: Master) -> bool:
     """Whether the votes prove that no other server was promoted. Every leader has a vote from each majority. So it is
     enough that one majority has voted only for sentinels which report that they have chosen no successor."""
-    reports = {s.state.my_id: open_votes(s, master)} | {told.sender: told.votes for told in _witnesses(s, master)}
+    reports = _witnesses(s, master)
     candidates = {one: votes[1] for one, votes in reports.items() if votes and votes[0] == master.config_epoch}
-    return is_majority(sum(set(theirs) <= set(candidates) for theirs in candidates.values()), master.voters)
+    return is_majority(sum(set(theirs) <= set(candidates) for theirs in candidates.values()), _voters(s, master))
 
 
-def open_votes(s: Situation, master: Master) -> tuple[Epoch, tuple[RunId, ...]] | None:
+def open_votes(s: Situation, master: Master) -> _Votes | None:
     """This sentinel's `Members.votes`."""
     timer, epoch = s.observations.masters[master.name], master.config_epoch
     if timer.may_have_lost_votes or timer.unaccounted_epoch > epoch:
@@ -135,12 +136,33 @@ def open_votes(s: Situation, master: Master) -> tuple[Epoch, tuple[RunId, ...]] 
     return epoch, tuple(one for one, voted_in in timer.voted_in.items() if voted_in > epoch)
 
 
-def _witnesses(s: Situation, master: Master) -> list[Members]:
-    """The reports that end with the same replication ID as our ledger. A partition can delay one for any time, so a
-    leader counts only those of peers that have answered in its own election, from after their vote."""
-    epoch = 0 if master.failover is None else master.failover.epoch
-    reports = (told for run_id, told in _announced(s, master) if s.opinion(master, run_id).vote_epoch >= epoch)
-    return [told for told in reports if told.newest_replid == master.ledger.newest and told.leader_epoch >= epoch]
+def _witnesses(s: Situation, master: Master) -> dict[RunId, _Votes | None]:
+    """The votes of the sentinels whose ledger ends with the same replication ID as ours, this one included.
+
+    A partition can delay a report for any time, so a leader counts only peers that have answered in its own election,
+    and their reports from after that vote. A sentinel that has lost its state can learn that ID from a replaced master,
+    so it counts only once it has met all the others."""
+    epoch, voters = 0 if master.failover is None else master.failover.epoch, _voters(s, master)
+    found = {s.state.my_id: open_votes(s, master)} if master.voters == voters else {}
+    for run_id, told in _announced(s, master):
+        is_fresh = min(s.opinion(master, run_id).vote_epoch, told.leader_epoch) >= epoch
+        if is_fresh and told.voters == voters and told.newest_replid == master.ledger.newest:
+            found[run_id] = told.votes
+    return found
+
+
+def awaited_witnesses(s: Situation, master: Master) -> list[Address]:
+    """The sentinels that are down, and for which ``serve`` holds back an empty replica (``serve/rules.py``)."""
+    known = [told.voters for run_id, told in _announced(s, master) if told.voters and not master.peers[run_id].s_down]
+    witnesses = 1 + sum(count >= master.voters for count in known)
+    if witnesses > len(known) or not is_majority(master.voters - witnesses, master.voters):
+        return []
+    return [one.address for one in master.peers.values() if one.s_down]
+
+
+def _voters(s: Situation, master: Master) -> int:
+    """The most sentinels that any of them knows."""
+    return max([master.voters, *(told.voters for _, told in _announced(s, master))])
 
 
 # ---------------------------------------------------------------- restarts
