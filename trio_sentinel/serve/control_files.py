@@ -18,6 +18,7 @@ from trio_sentinel.files import sync
 from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
 from trio_sentinel.serve import control, data_files
 from trio_sentinel.serve.control import Control, Exit, Extent, Files
+from trio_sentinel.serve.provenance import Former, of_files
 from trio_sentinel.serve.saved import HEAD_BYTES
 from trio_sentinel.serve.server_conf import ServerConf
 
@@ -121,21 +122,31 @@ def take_provenance(conf: ServerConf) -> Provenance | None:
         if _content(link) not in (None, _content(data_files.stop_file(conf))) and read_provenance(conf) != UNRECORDED:
             save_provenance(conf, None)
         _withdraw(link)
-    return read_provenance(conf)
+    stored, former = _provenance_record(conf)
+    stored = of_files(stored, former, look(conf).extent)
+    if former is not None:
+        with suppress(OSError):
+            save_provenance(conf, stored)
+    return stored
 
 
 def read_provenance(conf: ServerConf) -> Provenance | None:
     """`Claim.stored` of ``provenance.py``. A damaged record counts as none, which protects the data."""
+    return _provenance_record(conf)[0]
+
+
+def _provenance_record(conf: ServerConf) -> tuple[Provenance | None, Former | None]:
+    content = _content(_path(conf, "provenance")) or b""
     try:
-        return msgspec.json.decode(_content(_path(conf, "provenance")) or b"", type=Provenance | None)
+        return msgspec.json.decode(content, type=tuple[Provenance | None, Former | None])
     except msgspec.DecodeError:
-        return UNRECORDED
+        return UNRECORDED, None
 
 
-def save_provenance(conf: ServerConf, provenance: Provenance | None) -> None:
+def save_provenance(conf: ServerConf, provenance: Provenance | None, former: Former | None = None) -> None:
     """Replace that record atomically. Raises OSError."""
     draft = _path(conf, "provenance.tmp")
-    draft.write_bytes(msgspec.json.encode(provenance))
+    draft.write_bytes(msgspec.json.encode((provenance, former)))
     sync(draft)
     sync(draft.replace(_path(conf, "provenance")).parent)
 

@@ -28,10 +28,10 @@ from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import control_files, provenance
 from trio_sentinel.serve.checkpoints import keys_in
-from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, saved_data, uses_aof
+from trio_sentinel.serve.data_files import SIGNAL_FILE, awaits_rewrite, exists, saved_data, uses_aof
 from trio_sentinel.serve.own_server import OwnServer, Session
 from trio_sentinel.serve.pinned_files import Pins
-from trio_sentinel.serve.provenance import Claim
+from trio_sentinel.serve.provenance import Claim, Former
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.barrier import is_denial
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields, number
@@ -137,6 +137,9 @@ class OverwriteGuard:
         self._is_rescued, self._was_rescued = is_rescued, False
         self._conf, self._access, self._log = conf, access, log
         self._claim = Claim(stored=None, reported=None)
+        self._former: Former | None = None
+        self._replid: str | None = None
+        """The server's replication ID at the last look."""
         self._source: _Source | None = None
         self._unchecked: Address | None = None
         """A master that `serve` itself is giving the server, although it has not answered."""
@@ -156,6 +159,7 @@ class OverwriteGuard:
         conf, has_keys = self._conf, saved_data(self._conf).any
         await self._pins.settle()
         self._claim = Claim(stored=control_files.take_provenance(conf), reported=None)
+        self._former = self._replid = None
         claim = provenance.starting(
             self._claim.stored,
             has_files=uses_aof(conf),
@@ -183,7 +187,7 @@ class OverwriteGuard:
             self._log(Level.WARNING, _why_detached(master, found))
             return detach_address.UNASSIGNED
         elif not self._claim.is_master:
-            await self._store(provenance.attached(self._claim, report.provenance))
+            await self._store(provenance.attached(self._claim, master, report.provenance))
         return master
 
     async def run(self, server: OwnServer) -> None:
@@ -206,16 +210,15 @@ class OverwriteGuard:
                 await (self._pins.keep() if self._source and self._source.is_copied_unchecked else self._pins.release())
             self._source = _Source(address, is_allowed=is_checked) if address.port else None
         was_rescued, self._was_rescued = self._was_rescued, False
+        claim = provenance.following(self._claim, address, has_received=self._has_received(info))
         if info.get("role") == "master":
-            if not self._claim.is_master:
+            if not claim.is_master:
                 nursery.start_soon(self._ask_for_rescue)
             elif was_rescued:
-                return provenance.rescued(self._claim, time.time_ns() // 1000)
+                return provenance.rescued(claim, time.time_ns() // 1000)
             has_copied, now_us = number(info, "second_repl_offset") > 1, time.time_ns() // 1000
-            return provenance.as_master(
-                self._claim, has_copied=has_copied, is_followed=_is_followed(info), now_us=now_us
-            )
-        claim = provenance.as_replica(self._claim, has_copied=info.get("repl_backlog_active") == "1")
+            return provenance.as_master(claim, has_copied=has_copied, is_followed=_is_followed(info), now_us=now_us)
+        claim = provenance.as_replica(claim, has_copied=info.get("repl_backlog_active") == "1")
         if (source := self._source) is None:
             return claim
         source.note_link(info)
@@ -228,6 +231,12 @@ class OverwriteGuard:
                 await self._pins.pin()
             nursery.start_soon(source.probe, self._access)
         return claim
+
+    def _has_received(self, info: Fields) -> bool:
+        """Whether the server has had a link since the last look. A promotion keeps the last ID as the second one."""
+        before, self._replid = self._replid, str(info.get("master_replid"))
+        stream = info.get("master_replid2" if info.get("role") == "master" else "master_replid")
+        return info.get("master_link_status") == "up" or before not in (None, stream)
 
     async def _ask_for_rescue(self) -> None:
         self._was_rescued = await self._is_rescued()
@@ -245,7 +254,7 @@ class OverwriteGuard:
         source.is_allowed &= found is not None and not has_copied
         if has_copied:
             return provenance.linked(claim, report.provenance)
-        return claim if found else provenance.attached(claim, report.provenance)
+        return claim if found else provenance.attached(claim, source.address, report.provenance)
 
     async def _refuse(self, session: Session, source: _Source, found: Conflict) -> None:
         """Detach the server, unless it has nothing left to lose. A server that is loading rejects the command, and is
@@ -279,11 +288,18 @@ class OverwriteGuard:
 
     async def _store(self, claim: Claim) -> None:
         before, self._claim = self._claim, claim
-        if claim.stored != before.stored:
+        if claim.stored != before.stored or self._former is not None:
             try:
-                await trio.to_thread.run_sync(control_files.save_provenance, self._conf, claim.stored)
+                await trio.to_thread.run_sync(self._save, before, claim)
             except OSError as error:
                 self._log(Level.WARNING, f"Cannot record where the server's data comes from: {error}")
+
+    def _save(self, before: Claim, claim: Claim) -> None:
+        recorded, self._former = self._former, None
+        if claim.awaited is not None or awaits_rewrite(self._conf):
+            self._former = recorded or provenance.former_of(before, claim, control_files.look(self._conf).extent)
+        if (claim.stored, self._former) != (before.stored, recorded):
+            control_files.save_provenance(self._conf, claim.stored, self._former)
 
 
 async def _is_empty(session: Session) -> bool:

@@ -5,17 +5,20 @@
 | a start without data | a new deployment, unless the server copies a master before it becomes one |
 | a restore, a rescue, or ``force-master.signal`` | a new deployment that replaces all earlier ones |
 | a master has passed the check | the master's. An empty server waits for the link, or it could pass for a copy |
+| that master's data never arrives | the former one again: at once in memory, and at the next start for the files |
 | a promotion | the next epoch. It is stored only once a replica follows, so failed promotions do not add up |
 | a promotion of data from a master whose provenance was not read | as for a restore, or its replicas would refuse it |
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from trio_sentinel.model.records.provenance import ID_CHARS, KEPT_PROMOTIONS, UNRECORDED, Provenance
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve.control import Extent
 
 SETTLED_US: Final = 5_000_000
 """By then each replica that has followed a master has recorded its provenance."""
@@ -24,6 +27,21 @@ FOLLOWING_LAG_S: Final = 2
 it from reading the provenance."""
 _ID_MODULUS: Final = 65521
 """The largest prime with `ID_CHARS` hex digits, so that a coarse clock gives different IDs too."""
+
+
+class Awaited(NamedTuple):
+    """A master whose provenance the server has taken, although it does not have its data yet."""
+
+    master: Address
+    former: Provenance
+
+
+class Former(NamedTuple):
+    """The provenance of files that do not have a master's data yet, and the end of their newest incremental file."""
+
+    provenance: Provenance
+    name: str
+    size: int
 
 
 @frozen(kw_only=True)
@@ -36,6 +54,22 @@ class Claim:
     """In the title."""
     is_master: bool = False
     followed_since_us: int | None = None
+    awaited: Awaited | None = None
+
+
+def of_files(stored: Provenance | None, former: Former | None, extent: Extent | None) -> Provenance | None:
+    """What the records mean at a start. A master's data comes as a new incremental file, or makes that longer."""
+    if former is None or extent is None or extent.name != former.name or extent.size > former.size:
+        return stored
+    return former.provenance
+
+
+def former_of(before: Claim, after: Claim, extent: Extent | None) -> Former | None:
+    """What to record with `after`, if a replica has just taken another provenance. It is needed until `after` awaits
+    nothing and the files have the data in memory, which after a snapshot takes a rewrite."""
+    if after.is_master or before.stored is None or after.stored is None or extent is None:
+        return None
+    return None if before.stored[:3] == after.stored[:3] else Former(before.stored, extent.name, extent.size)
 
 
 def starting(
@@ -73,17 +107,28 @@ def rescued(claim: Claim, now_us: int) -> Claim:
 
 def as_replica(claim: Claim, *, has_copied: bool = False) -> Claim:
     """The server is a replica, or detached. Once it `has_copied` a master, it is no longer a new deployment."""
-    return Claim(stored=claim.stored, reported=claim.stored or (None if has_copied else claim.reported))
+    reported = claim.stored or (None if has_copied else claim.reported)
+    return Claim(stored=claim.stored, reported=reported, awaited=claim.awaited)
 
 
-def attached(claim: Claim, master: Provenance | None) -> Claim:
+def following(claim: Claim, master: Address | None, *, has_received: bool) -> Claim:
+    """The server has this master now, and may have received a master's data since the last look. If it has left the
+    awaited one without, it must not pass for a copy of that."""
+    if has_received or claim.awaited is None:
+        return evolve(claim, awaited=None)
+    former = claim.awaited.former
+    return claim if master == claim.awaited.master else Claim(stored=former, reported=former)
+
+
+def attached(claim: Claim, address: Address, master: Provenance | None) -> Claim:
     """A master with this provenance has passed the check, and its data may arrive at any moment. If the record came
     only after the data, a crash in between would make the server look like an older copy. The promotion is
     not settled for this server until it has a link."""
     if claim.stored is None or master is None or master[:3] == claim.stored[:3]:
         return claim
     coming = master._replace(is_settled=False)
-    return Claim(stored=coming, reported=coming)
+    former = claim.stored if claim.awaited is None else claim.awaited.former
+    return Claim(stored=coming, reported=coming, awaited=Awaited(address, former))
 
 
 def linked(claim: Claim, master: Provenance | None) -> Claim:

@@ -471,7 +471,7 @@ def upgrade_without_provenance(shop: Release) -> None:
     def records() -> set[str]:
         return {(shop.volume(f"data-{name}") / "appendonly.aof.provenance").read_text() for name in SERVERS}
 
-    wait_until(lambda: len(records()) == 1 and "null" not in records(), "all servers have the same provenance")
+    wait_until(lambda: len(records()) == 1 and "[null,null]" not in records(), "all servers have the same provenance")
 
 
 def _upgrade_and_roll_back(shop: Release, image: str) -> None:

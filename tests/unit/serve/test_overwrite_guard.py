@@ -17,7 +17,7 @@ from trio_sentinel.model.records.title import TITLE_SETTING, Migration, Stage, T
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.serve import control_files
 from trio_sentinel.serve.control import Exit
-from trio_sentinel.serve.data_files import stop_file
+from trio_sentinel.serve.data_files import resync_file, stop_file
 from trio_sentinel.serve.overwrite_guard import OverwriteGuard, _is_followed
 from trio_sentinel.serve.own_server import OwnServer
 
@@ -95,6 +95,51 @@ async def test_a_linked_replica_follows_the_epoch_of_its_master(site: Site, nurs
     site.new_master(later := Provenance(100, 6, "aaaabbbb"), "ours")
     await trio.sleep(10)
     assert site.stored == site.replica.title.provenance.value == later
+
+
+LATER = Provenance(100, 6, "aaaabbbb")
+
+
+async def attach_to_successor(site: Site, nursery: trio.Nursery) -> None:
+    site.new_master(LATER, "successor")
+    site.replica.info["master_link_status"] = "down"
+    await site.run(nursery)
+    assert site.stored == LATER
+
+
+@pytest.mark.parametrize("has_copied", [False, True])
+@pytest.mark.parametrize("is_promoted", [False, True])
+async def test_a_server_passes_for_a_copy_only_if_the_data_has_arrived(
+    site: Site, nursery, is_promoted, has_copied, autojump_clock
+) -> None:
+    await attach_to_successor(site, nursery)
+    replid = "successor" if has_copied else "ours"
+    promoted = {"role": "master", "master_replid": "promoted", "master_replid2": replid} if is_promoted else {}
+    site.replica.info |= {"master_port": "0", "master_replid": replid} | promoted
+    await trio.sleep(1)
+    assert site.stored == (LATER if has_copied else OURS)
+    assert (site.guard.note(0).value.promotion(6) == "bbbb") is has_copied
+
+
+@pytest.mark.parametrize(
+    ("progress", "expected"),
+    [("none", OURS), ("torn", OURS), ("in memory", OURS), ("appended", LATER), ("idle", LATER)],
+)
+async def test_files_keep_their_provenance_until_they_have_the_masters_data(
+    site: Site, progress, expected, autojump_clock
+) -> None:
+    async with trio.open_nursery() as nursery:
+        await attach_to_successor(site, nursery)
+        if progress == "in memory":
+            resync_file(site.conf).touch()
+        if progress in ("in memory", "idle"):
+            site.replica.info |= LINKED | {"master_replid": "successor"}
+            await trio.sleep(5)
+        nursery.cancel_scope.cancel()
+    (newest,) = site.folder.glob("files/*.incr.aof")
+    newest.write_bytes({"appended": 2 * WRITE, "torn": WRITE[:-3]}.get(progress, WRITE))
+    await site.guard.before_start(detach_address.UNASSIGNED)
+    assert site.stored == expected
 
 
 @pytest.mark.parametrize("link", [{"master_link_status": "down"}, {"master_last_io_seconds_ago": "9"}], ids=str)

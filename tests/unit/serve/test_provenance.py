@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.serve.fakes import OTHER
 from trio_sentinel.model.records.provenance import (
     KEPT_PROMOTIONS,
     UNRECORDED,
@@ -135,6 +136,6 @@ def test_an_empty_server_that_has_copied_an_unread_master_claims_nothing() -> No
 
 def test_a_replica_with_data_records_a_promotion_before_it_can_have_its_writes() -> None:
     later = Provenance(100, 6, "ccccdddd", is_settled=True)
-    assert attached(started(OURS), later).stored == later._replace(is_settled=False)
-    assert attached(started(OURS), UNSETTLED).stored == OURS
-    assert attached(started(OURS, files=False, keys=False), later).reported == NEW
+    assert attached(started(OURS), OTHER, later).stored == later._replace(is_settled=False)
+    assert attached(started(OURS), OTHER, UNSETTLED).stored == OURS
+    assert attached(started(OURS, files=False, keys=False), OTHER, later).reported == NEW

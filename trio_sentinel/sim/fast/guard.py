@@ -13,7 +13,8 @@ from attrs import Factory, define
 from trio_sentinel.model.records.provenance import Conflict, Provenance, ProvenanceNote, conflict
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import provenance
-from trio_sentinel.serve.provenance import Claim
+from trio_sentinel.serve.control import Extent
+from trio_sentinel.serve.provenance import Claim, Former
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.server import FakeServer
 
@@ -29,6 +30,9 @@ class Guard:
     claim: Claim = Factory(lambda self: _running(self.server), takes_self=True)
     allowed: Address | None = None
     """The master that a command has only just given the server."""
+    former: Former | None = None
+    replid: str | None = None
+    """The server's replication ID at the last look."""
 
     @property
     def reported(self) -> Provenance | None:
@@ -42,8 +46,10 @@ class Guard:
     def start(self, *, is_master: bool) -> None:
         """The server is about to start from its file."""
         file, self.allowed = self.server.disk.file, None
+        stored = provenance.of_files(self.claim.stored, self.former, self._extent)
+        self.former = self.replid = None
         self.claim = provenance.starting(
-            self.claim.stored,
+            stored,
             has_files=file is not None,
             has_keys=file is not None and file.data.keys > 0,
             is_master=is_master,
@@ -53,7 +59,15 @@ class Guard:
 
     def look(self, master: Guard | None, is_rescued: Callable[[], bool]) -> None:
         """`master` is that of the server's master, if that answers and runs under ``serve``."""
+        before = self.claim
+        self._look(master, is_rescued)
+        self._record(before)
+
+    def _look(self, master: Guard | None, is_rescued: Callable[[], bool]) -> None:
         server = self.server
+        stream = server.replid2 if server.master is None else server.replid
+        has_received, self.replid = server.link_up or self.replid not in (None, stream), server.replid
+        self.claim = provenance.following(self.claim, server.master, has_received=has_received)
         if server.master is None and not self.claim.is_master and is_rescued():
             self.claim = provenance.rescued(self.claim, self._now_us)
         if server.master is None:
@@ -75,7 +89,17 @@ class Guard:
     def check(self, master: Guard | None) -> None:
         """The server has this master, and no link to it yet."""
         if master is not None and conflict(self.reported, master.reported) is None:
-            self.claim = provenance.attached(self.claim, master.reported)
+            before, self.claim = self.claim, provenance.attached(self.claim, master.server.address, master.reported)
+            self._record(before)
+
+    def _record(self, before: Claim) -> None:
+        recorded, self.former = self.former, None
+        if self.claim.awaited is not None or self.server.side_files.resync_file_ms is not None:
+            self.former = recorded or provenance.former_of(before, self.claim, self._extent)
+
+    @property
+    def _extent(self) -> Extent | None:
+        return self.server.side_files.look(self.server.disk, self.server.disk.file).extent
 
     def conflict(self, master: Guard) -> Conflict | None:
         """Why the server must not connect to that master."""

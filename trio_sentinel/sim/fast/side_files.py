@@ -41,7 +41,7 @@ class SideFiles:
     def start(self, disk: Disk, now_s: int, *, is_master: bool) -> Title:
         """The notes for a server that is about to load its file."""
         file = disk.file if disk.mode is Persistence.AOF else None
-        files = self._look(disk, file)
+        files = self.look(disk, file)
         self.records, notes = control.starting(
             control.inspected(self.records, files),
             files,
@@ -56,14 +56,15 @@ class SideFiles:
         """What ``serve/flushing.py`` does once a second. `file` has what the server has written by now."""
         if disk.flushes or self.records.flushed is not None:
             server = Running(disk.flushes, is_current=is_current, is_settled=is_settled, is_loading=is_loading)
-            self.records = control.checked(self.records, self._look(disk, file), server)
+            self.records = control.checked(self.records, self.look(disk, file), server)
 
     def note_exit(self, disk: Disk, *, is_clean: bool = False) -> None:
         """``serve`` has seen its server exit."""
-        files = self._look(disk, disk.file)
+        files = self.look(disk, disk.file)
         self.records = control.exited(self.records, files, Exit(is_clean=is_clean))
 
-    def _look(self, disk: Disk, file: Dump | None) -> Files:
+    def look(self, disk: Disk, file: Dump | None) -> Files:
+        """As ``serve/control_files.py`` does."""
         if file is None or disk.mode is not Persistence.AOF:
             return Files(is_enabled=disk.mode is Persistence.AOF)
         sequence, size = file.rewrite.sequence, (file.data.commands - file.rewrite.data.commands) * WRITE_BYTES
