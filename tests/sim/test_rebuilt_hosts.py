@@ -141,7 +141,10 @@ def test_the_conflict_is_the_cause_that_status_gives_while_the_new_master_is_emp
     site.boot(0, rebuilt=True)
     site.boot(1, rebuilt=True, wait_s=30)
     site.boot(2, wait_s=30)
-    assert report(site, "s3").diagnosis.cause.code == "data-conflict"
+    found = report(site, "s3").diagnosis
+    assert found.cause.code == "data-conflict"
+    keys = servers(site)[2].data.keys - durable  # without the position marker
+    assert f"is {keys:,} there, and 0 on the master" in found.step
 
 
 @BOTH_SETUPS

@@ -323,6 +323,6 @@ def _is_followed(info: Fields) -> bool:
 def _why_detached(master: Address, found: Conflict) -> str:
     return (
         f"The data of the master {master} {found.value}. This server stays detached and keeps its own. "
-        "To keep that, send it SAVE, and restore its dump.rdb on the master (docs/backup.md). To erase it, send it "
-        f"REPLICAOF {master.host} {master.port}"
+        "To give up the master's data, send this server SAVE, and restore its dump.rdb on the master (docs/backup.md). "
+        f"To erase this server instead, send it REPLICAOF {master.host} {master.port}"
     )

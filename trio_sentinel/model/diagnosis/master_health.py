@@ -112,6 +112,8 @@ def _keeps_its_data(s: Situation, master: Master, replica: Replica) -> Iterator[
             Code.DATA_CONFLICT,
             address=shown(state, replica.address),
             why=found.value,
+            keys=f"{overwrites.application_keys(s.server(master, replica.address)) or 0:,}",
+            master_keys=f"{overwrites.application_keys(s.server(master)) or 0:,}",
             host=state.named_host(replica.address.host),
             port=replica.address.port,
             master_host=state.named_host(master.address.host),

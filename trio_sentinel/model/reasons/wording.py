@@ -229,8 +229,9 @@ class Code(enum.Enum):
         "See the log of serve there, and repeat the restore. Deleting restore.rdb.ignored ends this warning")
     DATA_CONFLICT = ("data-conflict",
         "{address} is not attached, because that would erase its data, and the master's data {why}",
-        "To keep the data of {address}, send it SAVE, and restore its dump.rdb on the master (docs/backup.md). To "
-        "discard it: redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
+        "Choose which data to keep. The number of keys is {keys} there, and {master_keys} on the master. To give up "
+        "the master's data, send {address} SAVE, and restore its dump.rdb on the master (docs/backup.md). To erase "
+        "{address} instead: " + ATTACH)
     CUTOVER_UNVERIFIED = ("cutover-unverified",
         "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
         "For the state of the import and the next step: trio-sentinel import {master} {source} --check")

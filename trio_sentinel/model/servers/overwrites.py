@@ -50,9 +50,14 @@ def rescued(s: Situation, master: Master) -> Address | None:
     return None if has_restarted else chosen
 
 
+def application_keys(observed: ServerObservation) -> int | None:
+    """The number of its keys without the position marker; None before its first INFO."""
+    return observed.keys and observed.keys - (observed.durability.marker.key is not None)
+
+
 def _has_nothing_to_lose(observed: ServerObservation, target: ServerObservation) -> bool:
     """Whether it has no key of an application, or the target continues its replication stream."""
-    is_empty = observed.keys is not None and observed.keys <= (observed.durability.marker.key is not None)
+    is_empty = application_keys(observed) == 0
     return is_empty or (observed.replid is not None and observed.replid in (target.replid, target.replid2))
 
 
