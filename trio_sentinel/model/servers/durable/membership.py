@@ -143,12 +143,13 @@ def _witnesses(s: Situation, master: Master) -> dict[RunId, _Votes | None]:
     and their reports from after that vote. A sentinel that has lost its state can learn that ID from a replaced master,
     so it counts only once it has met all the others."""
     epoch, voters = 0 if master.failover is None else master.failover.epoch, _voters(s, master)
-    found = {s.state.my_id: open_votes(s, master)} if master.voters == voters else {}
-    for run_id, told in _announced(s, master):
-        is_fresh = min(s.opinion(master, run_id).vote_epoch, told.leader_epoch) >= epoch
-        if is_fresh and told.voters == voters and told.newest_replid == master.ledger.newest:
-            found[run_id] = told.votes
-    return found
+    own = {s.state.my_id: open_votes(s, master)} if master.voters == voters else {}
+    return own | {
+        run_id: told.votes
+        for run_id, told in _announced(s, master)
+        if min(s.opinion(master, run_id).vote_epoch, told.leader_epoch) >= epoch
+        and (told.voters, told.newest_replid) == (voters, master.ledger.newest)
+    }
 
 
 def awaited_witnesses(s: Situation, master: Master) -> list[Address]:
