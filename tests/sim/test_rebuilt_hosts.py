@@ -286,6 +286,7 @@ def test_a_rebuilt_host_joins_although_the_first_master_stays_dead(durable) -> N
     site = Site(durable, authenticates=True)
     switch_over(site, 2)
     site.power_off(0, 1)
+    site.advance(20)
     site.boot(1, rebuilt=True, wait_s=60)
     assert site._sentinel("s2").master(site.name).address == site.servers[2]
     if durable:  # the two hosts may have replaced the master before they lost power
@@ -419,3 +420,35 @@ def test_a_rebuilt_host_does_not_let_a_replaced_master_confirm_writes(first, reb
     assert not any(one.accepts_writes for one in servers(site))
     site.boot(2, wait_s=60)
     assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
+
+
+def test_a_rebuilt_host_does_not_revive_a_master_while_a_sentinel_knows_only_its_vote() -> None:
+    site = Site(1, authenticates=True)
+    old, new, replica = servers(site)
+    replica.priority = 200
+    site.advance(11)
+    site.partition([old.address, "s1"])
+
+    def leaders() -> list[str]:
+        return [one.sentinel for one in site.events if isinstance(one.event, e.LeaderElected)]
+
+    site.advance_until(leaders)
+    if leaders()[0] == "s2":
+        new, replica = replica, new
+    rebuilt = servers(site).index(replica)
+    new.priority, replica.priority = 100, 200
+    site.advance_until(lambda: any(isinstance(one.event, e.ReplicaSelected) for one in site.events))
+    site.kill(site.sentinels[3 - rebuilt])
+    site.advance_until(lambda: new.accepts_writes, 40)
+    site.advance(10)
+    site.written = site.write(new.address)
+    site.advance(1)
+    site.kill(new.address, power=True)
+    site.power_off(rebuilt)
+    site.heal()
+    site.restart(site.sentinels[3 - rebuilt])
+    site.boot(rebuilt, rebuilt=True, wait_s=40)
+    assert not old.accepts_writes
+    site.restart(new.address)
+    site.advance(60)
+    assert site.copies() == [True] * 3

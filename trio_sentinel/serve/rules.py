@@ -8,13 +8,14 @@
    durable mode it starts detached instead, and an election compares it with the others.
 3. The first start of a deployment has nothing to compare. But a sentinel that has lost its state knows of no data
    either, so a majority of the configured sentinels must answer, and none of them may know of any.
-4. Such a sentinel has also forgotten its votes. In durable mode, an empty replica therefore waits for enough others.
-   Attached to a master that has been replaced, it would let that master confirm writes again.
+4. An empty replica would lift the fence of a durable master that has too few, although that may have been replaced. So
+   it waits for enough sentinels that remember their votes, and leaves it to them if an election is open.
 """
 
 from __future__ import annotations
 
 import enum
+from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
@@ -267,7 +268,10 @@ class Vote:
     """How many sentinels ``serve`` was given. Unlike a sentinel's state, that number survives the loss of a disk."""
     replicas: int = 0
     """How many replicas it knows."""
-    durable: bool = False
+    members: frozenset[Address] = frozenset()
+    """Their addresses. Redis Sentinel is not asked for them."""
+    durable: int = 0
+    """W in durable mode."""
     leader_epoch: int = 0
     """The last epoch in which it has voted for a leader."""
 
@@ -356,6 +360,12 @@ def lacks_witnesses(votes: Sequence[Vote]) -> bool:
     return is_majority(known - sum(one.sentinels >= known for one in votes), known)
 
 
+def known_members(votes: Sequence[Vote]) -> list[Address]:
+    """The replicas that a majority of these sentinels monitors. They would find such a server if it were detached."""
+    counts = Counter(address for one in votes for address in one.members)
+    return [address for address, count in counts.items() if is_majority(count, len(votes))]
+
+
 def next_step(
     standing: Standing | Address,
     saved: Saved,
@@ -363,6 +373,8 @@ def next_step(
     votes: Sequence[Vote] | None,
     forced: bool = False,
     continues: bool = False,
+    lifts_fence: bool = False,
+    is_member: bool = False,
     now_s: float,
     since_s: float | None,
     timeout_s: float,
@@ -374,6 +386,8 @@ def next_step(
         votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
         forced: whether an operator has told this master to start.
         continues: whether it was stopped cleanly as the master, for a restore that was not done.
+        lifts_fence: whether it is empty, and the master is not known to have W replicas without it.
+        is_member: whether it is one of the `known_members`. That matters only if it `lifts_fence`.
         since_s: that of the last step.
         timeout_s: how long to wait for a replica that only may have more data.
     """
@@ -392,10 +406,11 @@ def next_step(
             else evolve(missing, since_s=since_s)
         )
     if not isinstance(standing, Standing):
-        if not saved.any and lacks_witnesses(votes or ()):
+        if lifts_fence and lacks_witnesses(votes or ()):
             return AwaitMajority(agreeing=0, needed=0, needs_witness=True)
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
-        return Start(master=detach_address.UNASSIGNED if saved.any and may_be_replaced(votes or ()) else named)
+        is_doubtful = (saved.any or (lifts_fence and is_member)) and may_be_replaced(votes or ())
+        return Start(master=detach_address.UNASSIGNED if is_doubtful else named)
     if votes is not None and standing.durable and not is_first_start:
         if continues and standing.paused and not (standing.failing_over or may_be_replaced(votes)):
             # The pause blocks an election, which would have nothing to compare: the files have every write of the last

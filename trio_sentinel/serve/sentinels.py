@@ -161,13 +161,16 @@ class Sentinels:
             if READ_REPLICAS in fields:  # this server would replicate from a relay, even from its own
                 discovery_ports.append(sentinel)
             ids[sentinel] = str(sentinel if isinstance(my_id, ErrorText) else my_id)
+            reports = explained_masters(answers[4])
+            listed = (Address.read(replica.address, 0) for report in reports for replica in report.replicas)
             vote = found[ids[sentinel]] = Vote(
                 master=advertised,
                 config_epoch=number(fields, "config-epoch"),
                 sentinels=1 + number(fields, "num-other-sentinels"),
                 replicas=number(fields, "num-slaves"),
-                durable=_confirmations(answers[4]) > 0,
-                leader_epoch=max((one.leader_epoch for one in explained_masters(answers[4])), default=0),
+                members=frozenset(filter(None, listed)),
+                durable=_confirmations(answers[4]),
+                leader_epoch=max((one.leader_epoch for one in reports), default=0),
             )
             # A sentinel that has lost its state must not cut the others short.
             if vote.knows_of_data and missing_majority(master, counted()) is None and not lacks_witnesses(counted()):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import trio
@@ -11,10 +12,23 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import control, control_files
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step, successor_of
+from trio_sentinel.serve.rules import (
+    AwaitMajority,
+    Lead,
+    Replica,
+    Standing,
+    Start,
+    Vote,
+    known_members,
+    lacks_witnesses,
+    may_be_replaced,
+    next_step,
+    successor_of,
+)
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.timing import REPLICA_POLL_S, SENTINEL_POLL_S
+from trio_sentinel.wire.fields import number
 
 PATIENCE_S: Final = 2.0
 """If no sentinel answers for this long, the reason is logged ..."""
@@ -45,6 +59,9 @@ async def find_master(
         # The combined view may have only a sentinel without state, which meets the others only once this server runs.
         if (newer := successor_of(named, votes or ())) is not None and not await is_here(newer, conf):
             standing = newer
+        is_empty_replica = not saved.any and isinstance(standing, Address)
+        lifts_fence = is_empty_replica and await _may_be_fenced(sentinels, newer or named, votes or ())
+        is_member = lifts_fence and any([await is_here(one, conf) for one in known_members(votes or ())])
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
         continues = not_restored and control.was_master(control_files.read(conf), control_files.look(conf))
         step = next_step(
@@ -53,6 +70,8 @@ async def find_master(
             votes=votes,
             forced=forced,
             continues=continues,
+            lifts_fence=lifts_fence,
+            is_member=is_member,
             now_s=now_s,
             since_s=since_s,
             timeout_s=timeout_s,
@@ -77,6 +96,13 @@ async def find_master(
         if told.named == named:
             with trio.move_on_after(SENTINEL_POLL_S if isinstance(step, AwaitMajority) else REPLICA_POLL_S):
                 await sentinels.changed(told)
+
+
+async def _may_be_fenced(sentinels: Sentinels, master: Address, votes: Sequence[Vote]) -> bool:
+    """Whether the master may have fewer than W replicas. It is asked only if that changes the role of this server."""
+    if not (lacks_witnesses(votes) or may_be_replaced(votes)):
+        return False
+    return number(await sentinels.info(master) or {}, "min_slaves_good_slaves") < max(one.durable for one in votes)
 
 
 def _warning_for(start: Start, name: str) -> str:

@@ -206,13 +206,15 @@ def test_a_refusal_lists_the_servers_to_bring_back() -> None:
     ],
 )
 def test_the_masters_own_data_stands_in_for_an_emptied_replica(master, newest_replid, expected) -> None:
-    view = View(master, wiped(aof_bytes=88), silent()).with_report(M, A, B, newest_replid=newest_replid)
+    view = View(master, wiped(aof_bytes=88), silent())
+    view.with_report(M, A, B, newest_replid=newest_replid, votes=(view.master.config_epoch, ()))
     assert view.result == expected
 
 
 @pytest.mark.parametrize("voters", [2, 4], ids=["the peer is new", "this sentinel is new"])
 def test_a_sentinel_that_has_not_met_all_the_others_is_no_witness(voters: int) -> None:
-    view = View(running(), wiped(aof_bytes=88), silent()).with_report(M, A, B, newest_replid=NEW, voters=voters)
+    view = View(running(), wiped(aof_bytes=88), silent())
+    view.with_report(M, A, B, newest_replid=NEW, votes=(view.master.config_epoch, ()), voters=voters)
     assert view.result is Code.MISSING_REPLICA
 
 
@@ -223,8 +225,9 @@ def test_it_does_not_stand_in_for_a_missing_replica_or_one_that_has_only_restart
 
 
 @pytest.mark.parametrize("flaw", [None, "third candidate", "unknown votes", "own choice", "newer epoch"])
-def test_it_stands_in_for_a_damaged_replica_only_if_the_votes_exclude_a_successor(flaw) -> None:
-    view = View(flushed(), wiped(), silent())
+@pytest.mark.parametrize("file", [{}, {"aof_bytes": 88}], ids=["damaged", "new disk"])
+def test_it_stands_in_for_a_damaged_replica_only_if_the_votes_exclude_a_successor(flaw, file) -> None:
+    view = View(flushed(), wiped(**file), silent())
     epoch, me = view.master.config_epoch, view.s.state.my_id
     view.watched.unaccounted_epoch = epoch + (flaw == "own choice")
     flawed = {"third candidate": (epoch, (me, "f" * 40)), "unknown votes": None, "newer epoch": (epoch + 1, ())}

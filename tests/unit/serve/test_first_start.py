@@ -69,12 +69,19 @@ async def test_one_sentinel_that_knows_of_data_outweighs_two_without_state(
 
 @pytest.mark.parametrize(
     ("durable", "third", "expected"),
-    [(1, "down", WAITS), (1, "slow", OTHER), (1, "forgotten", OTHER), (0, "down", OTHER)],
+    [
+        (1, "down", WAITS),
+        (1, "slow", OTHER),
+        (1, "forgotten", OTHER),
+        (1, "only its sentinel down", OTHER),
+        (0, "down", OTHER),
+    ],
 )
 async def test_an_empty_replica_needs_enough_sentinels_that_remember_their_votes(
     deployment: Deployment, autojump_clock, durable, third, expected
 ) -> None:
     deployment.report(durable=durable, master=OTHER, replicas={ME: "s_down,slave"})
+    deployment.other.info["min_slaves_good_slaves"] = "1" if third == "only its sentinel down" else "0"
     old, rebuilt, missing = deployment.sentinels
     missing.is_up, missing.delay_s = third == "slow", 0.5
     for sentinel in (old, rebuilt) if third == "forgotten" else (rebuilt,):

@@ -29,6 +29,7 @@ from trio_sentinel.serve.rules import (
     Vote,
     at_least_left_s,
     can_take_over,
+    known_members,
     master_has,
     next_step,
     relief_awaited,
@@ -134,10 +135,13 @@ class ServedServer(FakeServer):
             return None
         sentinel, master = views[0]
         named = master.current_address
+        saved, votes = self._saved(), [self._vote(one) for _, one in views]
         step = next_step(
             self._standing(sentinel, master) if named == self.address else named,
-            self._saved(),
-            votes=[self._vote(one) for _, one in views] if starting else None,
+            saved,
+            votes=votes if starting else None,
+            lifts_fence=not (saved.any or self._is_writable(named)),
+            is_member=self.address in known_members(votes),
             now_s=self.world.now_ms / 1000,
             since_s=self._since_s,
             timeout_s=timing.FAILOVER_TIMEOUT_S,
@@ -148,6 +152,11 @@ class ServedServer(FakeServer):
             self._cluster.note(f"serve at {self.address} requests a failover")
             sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
         return step
+
+    def _is_writable(self, address: Address) -> bool:
+        server = self._cluster.servers.get(address)
+        is_reached = server is not None and server.responds and self.network.connects(self.address.host, address.host)
+        return is_reached and server is not None and server.accepts_writes
 
     # ------------------------------------------------------------ the overwrite guard
 
@@ -303,7 +312,8 @@ class ServedServer(FakeServer):
             sentinels=1 + len(master.peers),
             configured=len(self._cluster.sentinels),
             replicas=len(master.replicas),
-            durable=bool(self._cluster.extras.confirmations(master.name)),
+            members=frozenset(master.replicas),
+            durable=self._cluster.extras.confirmations(master.name),
             leader_epoch=master.leader_epoch,
         )
 

@@ -44,14 +44,10 @@ def _conditions_of(
         return found
     # While all servers answer, a damaged file is still compared: that also exposes an old copy of the master's disk.
     needs_proof = found[master.address] is Holder.INTACT and Holder.MISSING in found.values()
-
-    def is_covered(observed: ServerObservation) -> bool:
-        if _has_new_disk(s, master, observed):
-            return membership.is_last_master(s, master)
-        return needs_proof and membership.had_no_successor(s, master)
-
     damaged = (one for one, its in found.items() if its is Holder.DAMAGED and one in detached)
-    covered = [one for one in damaged if is_covered(s.server(master, one))]
+    covered = [one for one in damaged if needs_proof or _has_new_disk(s, master, s.server(master, one))]
+    if not (covered and membership.had_no_successor(s, master)):
+        return found
     return {one: its for one, its in found.items() if one not in covered}
 
 

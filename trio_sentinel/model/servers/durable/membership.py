@@ -114,18 +114,13 @@ def is_informed(s: Situation, master: Master) -> bool:
     return has_listened and is_majority(1 + len([*_announced(s, master)]), master.voters)
 
 
-def is_last_master(s: Situation, master: Master) -> bool:
-    """Whether a majority of the sentinels has seen the master write the same replication ID, and no successor since.
-    Any later election had a vote from one of them."""
-    return master.ledger.newest is not None and is_majority(len(_witnesses(s, master)), _voters(s, master))
-
-
 def had_no_successor(s: Situation, master: Master) -> bool:
     """Whether the votes prove that no other server was promoted. Every leader has a vote from each majority. So it is
     enough that one majority has voted only for sentinels which report that they have chosen no successor."""
     reports = _witnesses(s, master)
     candidates = {one: votes[1] for one, votes in reports.items() if votes and votes[0] == master.config_epoch}
-    return is_majority(sum(set(theirs) <= set(candidates) for theirs in candidates.values()), _voters(s, master))
+    witnesses = sum(set(theirs) <= set(candidates) for theirs in candidates.values())
+    return master.ledger.newest is not None and is_majority(witnesses, _voters(s, master))
 
 
 def open_votes(s: Situation, master: Master) -> _Votes | None:
