@@ -295,9 +295,8 @@ class OverwriteGuard:
                 self._log(Level.WARNING, f"Cannot record where the server's data comes from: {error}")
 
     def _save(self, before: Claim, claim: Claim) -> None:
-        recorded, self._former = self._former, None
-        if claim.awaited is not None or awaits_rewrite(self._conf):
-            self._former = recorded or provenance.former_of(before, claim, control_files.look(self._conf).extent)
+        recorded, extent = self._former, control_files.look(self._conf).extent
+        self._former = provenance.former_of(recorded, before, claim, extent, awaits_rewrite=awaits_rewrite(self._conf))
         if (claim.stored, self._former) != (before.stored, recorded):
             control_files.save_provenance(self._conf, claim.stored, self._former)
 

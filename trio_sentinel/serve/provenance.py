@@ -64,12 +64,18 @@ def of_files(stored: Provenance | None, former: Former | None, extent: Extent | 
     return former.provenance
 
 
-def former_of(before: Claim, after: Claim, extent: Extent | None) -> Former | None:
-    """What to record with `after`, if a replica has just taken another provenance. It is needed until `after` awaits
-    nothing and the files have the data in memory, which after a snapshot takes a rewrite."""
-    if after.is_master or before.stored is None or after.stored is None or extent is None:
+def former_of(
+    recorded: Former | None, before: Claim, after: Claim, extent: Extent | None, *, awaits_rewrite: bool
+) -> Former | None:
+    """What to record with `after`. The files lack a master's data while that is awaited, and after a snapshot until
+    they are rewritten. Before it arrives only the server changes them, as PFCOUNT does, so the record follows that."""
+    if extent is None or not (after.awaited or awaits_rewrite):
         return None
-    return None if before.stored[:3] == after.stored[:3] else Former(before.stored, extent.name, extent.size)
+    if recorded is not None:
+        return Former(recorded.provenance, extent.name, extent.size) if after.awaited else recorded
+    if after.is_master or before.stored is None or after.stored is None or before.stored[:3] == after.stored[:3]:
+        return None
+    return Former(before.stored, extent.name, extent.size)
 
 
 def starting(

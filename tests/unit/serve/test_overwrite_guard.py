@@ -123,21 +123,24 @@ async def test_a_server_passes_for_a_copy_only_if_the_data_has_arrived(
 
 @pytest.mark.parametrize(
     ("progress", "expected"),
-    [("none", OURS), ("torn", OURS), ("in memory", OURS), ("appended", LATER), ("idle", LATER)],
+    [("none", OURS), ("torn", OURS), ("own write", OURS), ("in memory", OURS), ("appended", LATER), ("idle", LATER)],
 )
 async def test_files_keep_their_provenance_until_they_have_the_masters_data(
     site: Site, progress, expected, autojump_clock
 ) -> None:
     async with trio.open_nursery() as nursery:
         await attach_to_successor(site, nursery)
+        (newest,) = site.folder.glob("files/*.incr.aof")
+        if progress == "own write":
+            newest.write_bytes(2 * WRITE)
+            await trio.sleep(1)
         if progress == "in memory":
             resync_file(site.conf).touch()
         if progress in ("in memory", "idle"):
             site.replica.info |= LINKED | {"master_replid": "successor"}
             await trio.sleep(5)
         nursery.cancel_scope.cancel()
-    (newest,) = site.folder.glob("files/*.incr.aof")
-    newest.write_bytes({"appended": 2 * WRITE, "torn": WRITE[:-3]}.get(progress, WRITE))
+    newest.write_bytes({"appended": 2 * WRITE, "torn": WRITE[:-3]}.get(progress) or newest.read_bytes())
     await site.guard.before_start(detach_address.UNASSIGNED)
     assert site.stored == expected
 

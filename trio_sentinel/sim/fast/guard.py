@@ -93,9 +93,9 @@ class Guard:
             self._record(before)
 
     def _record(self, before: Claim) -> None:
-        recorded, self.former = self.former, None
-        if self.claim.awaited is not None or self.server.side_files.resync_file_ms is not None:
-            self.former = recorded or provenance.former_of(before, self.claim, self._extent)
+        if self.claim.stored != before.stored or self.former is not None:
+            awaits = self.server.side_files.resync_file_ms is not None
+            self.former = provenance.former_of(self.former, before, self.claim, self._extent, awaits_rewrite=awaits)
 
     @property
     def _extent(self) -> Extent | None:
