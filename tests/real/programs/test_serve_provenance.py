@@ -56,8 +56,8 @@ def rebuild_master(lab: Lab, delay_s: int, *, replica_runs: bool) -> list[Served
 @pytest.mark.parametrize("replica_runs", [True, False])
 def test_the_replica_stays_detached_until_its_data_is_restored_on_the_master(lab: Lab, replica_runs: bool) -> None:
     master, replica = rebuild_master(lab, 60, replica_runs=replica_runs)
-    lab.wait_until(lambda: is_detached(replica), "the replica is detached")
-    assert replica.ask("GET", "key") == VALUE and "belongs to another deployment" in replica.output()
+    lab.wait_until(lambda: "belongs to another deployment" in replica.output(), "serve has logged the conflict")
+    lab.wait_until(lambda: is_detached(replica) and replica.ask("GET", "key") == VALUE, "it is detached with its data")
 
     replica.ask("SAVE")
     shutil.copy(replica.directory / "dump.rdb", master.directory / "restore.rdb")
