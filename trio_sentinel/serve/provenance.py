@@ -5,7 +5,7 @@
 | a start without data | a new deployment, unless the server copies a master before it becomes one |
 | a restore, a rescue, or ``force-master.signal`` | a new deployment that replaces all earlier ones |
 | a master has passed the check | the master's. An empty server waits for the link, or it could pass for a copy |
-| that master's data never arrives | the former one again: at once in memory, and at the next start for the files |
+| that master's data never arrives | the former one again: immediately in memory, and at the next start for the files |
 | a promotion | the next epoch. It is stored only once a replica follows, so failed promotions do not add up |
 | a promotion of data from a master whose provenance was not read | as for a restore, or its replicas would refuse it |
 """
