@@ -394,7 +394,7 @@ def test_a_dead_leaders_delayed_report_is_no_witness_although_a_rebuilt_sentinel
     assert site.copies() == [True] * 3
 
 
-def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int) -> Site:
+def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int, *, first_forgets: bool = False) -> Site:
     """The master on the host `first` has missed its failover to the third host, which is off."""
     site = Site(1, authenticates=True)
     switch_over(site, *[first] * bool(first))
@@ -406,6 +406,10 @@ def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int) -> Site:
     site.written = site.write(site.servers[2])
     site.advance(1)
     site.power_off(rebuilt, 2)
+    if first_forgets:
+        site.kill(site.sentinels[first])
+        site.lose_state(site.sentinels[first], site.servers[0])
+        site.restart(site.sentinels[first])
     site.heal()
     site.boot(rebuilt, rebuilt=True, wait_s=60)
     return site
@@ -422,7 +426,25 @@ def test_a_rebuilt_host_does_not_let_a_replaced_master_confirm_writes(first, reb
     assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
 
 
-def test_a_rebuilt_host_does_not_revive_a_master_while_a_sentinel_knows_only_its_vote() -> None:
+def assert_that_both_copies_stay(site: Site, bring_back, successor) -> None:
+    old = servers(site)[0]
+    assert old.accepts_writes
+    site._relay = True
+    revived = site.write(old.address)
+    bring_back()
+    site.advance(60)
+    assert old.has_on_disk(revived) and successor.has_on_disk(site.written)
+    assert report(site, "s1").diagnosis.cause.code == "data-conflict"
+
+
+def test_two_sentinels_without_state_revive_a_replaced_master_but_both_copies_stay() -> None:
+    """A limit: no running sentinel remembers the failover, so the old master looks like a server that they adopt."""
+    site = rebuild_a_host_next_to_a_replaced_master(0, 1, first_forgets=True)
+    assert_that_both_copies_stay(site, lambda: site.boot(2), servers(site)[2])
+
+
+def lose_the_leader_whose_voter_knows_only_its_vote():
+    """Returns the site, the new master, which is off, and the leader's host, which is off too."""
     site = Site(1, authenticates=True)
     old, new, replica = servers(site)
     replica.priority = 200
@@ -447,8 +469,26 @@ def test_a_rebuilt_host_does_not_revive_a_master_while_a_sentinel_knows_only_its
     site.power_off(rebuilt)
     site.heal()
     site.restart(site.sentinels[3 - rebuilt])
+    return site, new, rebuilt
+
+
+def test_a_rebuilt_host_does_not_revive_a_master_while_a_sentinel_knows_only_its_vote() -> None:
+    site, new, rebuilt = lose_the_leader_whose_voter_knows_only_its_vote()
     site.boot(rebuilt, rebuilt=True, wait_s=40)
-    assert not old.accepts_writes
+    assert not servers(site)[0].accepts_writes
     site.restart(new.address)
     site.advance(60)
     assert site.copies() == [True] * 3
+
+
+def test_an_added_server_revives_a_replaced_master_but_both_copies_stay() -> None:
+    """A limit: adding a server is also the way on for a master whose replicas are lost for good."""
+    site, new, rebuilt = lose_the_leader_whose_voter_knows_only_its_vote()
+    site.lose_state(site.sentinels[rebuilt], site.servers[0])
+    site.restart(site.sentinels[rebuilt])
+    added = site.cluster.add_server("192.0.2.11", master_name=site.name)
+    added.cluster, added.disk.mode = site.cluster, Persistence.AOF
+    added.kill()
+    added.restart(site.cluster.new_id(), empty=True)
+    site.advance(40)
+    assert_that_both_copies_stay(site, lambda: site.restart(new.address), new)
