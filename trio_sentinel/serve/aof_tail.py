@@ -91,6 +91,14 @@ def read_tail(
     return None
 
 
+def has_only_reads(path: Path, start: int) -> bool:
+    """Whether everything after `start` comes from the server's own clients, and so nothing from a master."""
+    with suppress(OSError, Damaged):
+        names = (words[0].upper() for words, _ in _commands(path, start, lambda: None, may_be_cut=True))
+        return all(name in STORED_READS or name in (b"SELECT", b"MULTI", b"EXEC") for name in names)
+    return False
+
+
 def _candidates(paths: Sequence[Path], checkpoint: Callable[[], None]) -> Iterator[tuple[int, int]]:
     """The file and the offset of everything that looks like a SET of the marker, last first."""
     overlap = len(_SET_MARKER) - 1

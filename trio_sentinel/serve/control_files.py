@@ -16,7 +16,7 @@ import msgspec
 from trio_sentinel.errors import StartupError
 from trio_sentinel.files import sync
 from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
-from trio_sentinel.serve import control, data_files
+from trio_sentinel.serve import aof_tail, control, data_files
 from trio_sentinel.serve.control import Control, Exit, Extent, Files
 from trio_sentinel.serve.provenance import Former, of_files
 from trio_sentinel.serve.saved import HEAD_BYTES
@@ -123,8 +123,9 @@ def take_provenance(conf: ServerConf) -> Provenance | None:
             save_provenance(conf, None)
         _withdraw(link)
     stored, former = _provenance_record(conf)
-    stored = of_files(stored, former, look(conf).extent)
     if former is not None:
+        has_only_reads = aof_tail.has_only_reads(data_files.manifest_file(conf).with_name(former.name), former.size)
+        stored = of_files(stored, former, look(conf).extent, has_only_reads=has_only_reads)
         with suppress(OSError):
             save_provenance(conf, stored)
     return stored

@@ -57,18 +57,21 @@ class Claim:
     awaited: Awaited | None = None
 
 
-def of_files(stored: Provenance | None, former: Former | None, extent: Extent | None) -> Provenance | None:
-    """What the records mean at a start. A master's data comes as a new incremental file, or makes that longer."""
-    if former is None or extent is None or extent.name != former.name or extent.size > former.size:
+def of_files(
+    stored: Provenance | None, former: Former | None, extent: Extent | None, *, has_only_reads: bool = False
+) -> Provenance | None:
+    """What the records mean at a start. A master's data comes as a new incremental file, or makes that longer.
+    `has_only_reads`: all that follows the recorded end is like PFCOUNT, which a replica appends by itself."""
+    if former is None or extent is None or extent.name != former.name:
         return stored
-    return former.provenance
+    return former.provenance if extent.size <= former.size or has_only_reads else stored
 
 
 def former_of(
     recorded: Former | None, before: Claim, after: Claim, extent: Extent | None, *, awaits_rewrite: bool
 ) -> Former | None:
     """What to record with `after`. The files lack a master's data while that is awaited, and after a snapshot until
-    they are rewritten. Before it arrives only the server changes them, as PFCOUNT does, so the record follows that."""
+    they are rewritten. Before it arrives only the server changes them, as by a rewrite, so the record follows that."""
     if extent is None or not (after.awaited or awaits_rewrite):
         return None
     if recorded is not None:

@@ -10,9 +10,11 @@ import pytest
 
 from tests.unit.serve.records import note_start, note_stop
 from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.records.provenance import Provenance
 from trio_sentinel.model.values import Position
-from trio_sentinel.serve import aof_commands, aof_tail, data_files
+from trio_sentinel.serve import aof_commands, aof_tail, control_files, data_files
 from trio_sentinel.serve.aof_tail import Tail, read_tail
+from trio_sentinel.serve.provenance import Former
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.replication_stream import encoded
@@ -43,6 +45,13 @@ def test_only_the_writes_after_the_last_marker_count(tmp_path: Path) -> None:
     last = marked(SECOND) + b"#TS:17\r\n" + stream("SELECT 0,SET a 1,multi,SET a 1,select 1,SET a 1,exec")
     conf = files(tmp_path, marked(FIRST) + WRITE, WRITE + last, b"", stream("SELECT 0") + WRITE)
     assert read_tail(conf) == tail(SECOND, 4 * len(WRITE))
+
+
+@pytest.mark.parametrize(("added", "epoch"), [("SELECT 0,PFCOUNT a", 1), ("PFCOUNT a,MULTI,DEL a,EXEC", 2)])
+def test_a_stored_read_is_not_the_data_of_an_awaited_master(tmp_path: Path, added: str, epoch: int) -> None:
+    conf = files(tmp_path, WRITE + stream(added))
+    control_files.save_provenance(conf, Provenance(7, 2), Former(Provenance(7, 1), "a.aof.9.incr.aof", len(WRITE)))
+    assert control_files.take_provenance(conf) == Provenance(7, epoch)
 
 
 @pytest.mark.parametrize("reads", ["PFCOUNT a", "pfcount a", "MULTI,PFCOUNT a,PFCOUNT b,EXEC"])
