@@ -19,7 +19,7 @@ MASTER = "shop"
 HARMLESS = {
     *"auth hello ping role subscribe psubscribe unsubscribe punsubscribe client|setname client|setinfo".split(),
     *(f"sentinel|{name}" for name in "master masters primary primaries replicas slaves sentinels myid".split()),
-    *"sentinel|get-master-addr-by-name sentinel|get-primary-addr-by-name".split(),
+    *"sentinel|get-master-addr-by-name sentinel|get-primary-addr-by-name client|tracking".split(),
 }
 
 
