@@ -426,6 +426,40 @@ def test_a_rebuilt_host_does_not_let_a_replaced_master_confirm_writes(first, reb
     assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
 
 
+@pytest.mark.parametrize("first_back", [1, 2], ids=["the replica's host", "the new master's host"])
+@pytest.mark.parametrize("has_failed_over", [True, False])
+def test_a_sentinel_without_state_does_not_let_its_server_revive_a_replaced_master(first_back, has_failed_over) -> None:
+    """The promotion is too new for the check before an overwrite. All servers keep their disks."""
+    site = Site(1, authenticates=True)
+    servers(site)[1].priority = 200
+    site.advance(11)
+    if has_failed_over:
+        site.partition([site.servers[0], "s1"])
+        site.advance_until(lambda: servers(site)[2].accepts_writes, 40)
+        site.advance(1)
+        site.written = site.write(site.servers[2])
+        site.advance(1)
+    site.power_off(1, 2)
+    site.heal()
+    site.advance(10)
+    site.lose_state(site.sentinels[first_back], site.servers[0])
+    site.boot(first_back, wait_s=60)
+    assert not any(one.accepts_writes for one in servers(site))
+    assert report(site, "s1").diagnosis.fallback_command.startswith("trio-sentinel forget")
+    site.boot(3 - first_back, wait_s=60)
+    assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
+
+
+@pytest.mark.parametrize("dead", [0, 2], ids=["the master's host", "a replica's host"])
+def test_two_hosts_recover_from_a_power_failure_although_one_sentinel_has_lost_its_state(dead) -> None:
+    site = Site(1, authenticates=True)
+    site.power_off(0, 1, 2)
+    site.lose_state("s2", site.servers[0])
+    site.boot(2 - dead)
+    site.boot(1, wait_s=90)
+    assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
+
+
 def assert_that_both_copies_stay(site: Site, bring_back, successor) -> None:
     old = servers(site)[0]
     assert old.accepts_writes

@@ -8,8 +8,8 @@
    durable mode it starts detached instead, and an election compares it with the others.
 3. The first start of a deployment has nothing to compare. But a sentinel that has lost its state knows of no data
    either, so a majority of the configured sentinels must answer, and none of them may know of any.
-4. An empty replica would lift the fence of a durable master that has too few, although that may have been replaced. So
-   it waits for enough sentinels that remember their votes, and leaves it to them if an election is open.
+4. A replica lifts the fence of a durable master that has too few, although that may have been replaced. So it attaches
+   only if enough sentinels remember their votes, and no election is open. Otherwise it waits, or starts detached.
 """
 
 from __future__ import annotations
@@ -360,10 +360,11 @@ def lacks_witnesses(votes: Sequence[Vote]) -> bool:
     return is_majority(known - sum(one.sentinels >= known for one in votes), known)
 
 
-def known_members(votes: Sequence[Vote]) -> list[Address]:
-    """The replicas that a majority of these sentinels monitors. They would find such a server if it were detached."""
+def known_members(votes: Sequence[Vote], *, is_master_up: bool) -> list[Address]:
+    """The replicas that these sentinels would attach if they were detached. That takes an election. While the master
+    is up, only a sentinel that monitors such a server sees a reason for one, and a new sentinel monitors none."""
     counts = Counter(address for one in votes for address in one.members)
-    return [address for address, count in counts.items() if is_majority(count, len(votes))]
+    return [address for address, count in counts.items() if not is_master_up or is_majority(count, len(votes))]
 
 
 def next_step(
@@ -374,6 +375,7 @@ def next_step(
     forced: bool = False,
     continues: bool = False,
     lifts_fence: bool = False,
+    is_master_up: bool = False,
     is_member: bool = False,
     now_s: float,
     since_s: float | None,
@@ -386,8 +388,9 @@ def next_step(
         votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
         forced: whether an operator has told this master to start.
         continues: whether it was stopped cleanly as the master, for a restore that was not done.
-        lifts_fence: whether it is empty, and the master is not known to have W replicas without it.
-        is_member: whether it is one of the `known_members`. That matters only if it `lifts_fence`.
+        lifts_fence: whether the master is not known to have W replicas without it.
+        is_master_up: whether the master answers in that role. This and the next matter only if it `lifts_fence`.
+        is_member: whether it is one of the `known_members`.
         since_s: that of the last step.
         timeout_s: how long to wait for a replica that only may have more data.
     """
@@ -407,6 +410,8 @@ def next_step(
         )
     if not isinstance(standing, Standing):
         if lifts_fence and lacks_witnesses(votes or ()):
+            if saved.any and is_member and not is_master_up:  # a failover needs its data
+                return Start(master=detach_address.UNASSIGNED)
             return AwaitMajority(agreeing=0, needed=0, needs_witness=True)
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
         is_doubtful = (saved.any or (lifts_fence and is_member)) and may_be_replaced(votes or ())

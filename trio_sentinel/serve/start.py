@@ -28,7 +28,7 @@ from trio_sentinel.serve.rules import (
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.timing import REPLICA_POLL_S, SENTINEL_POLL_S
-from trio_sentinel.wire.fields import number
+from trio_sentinel.wire.fields import Fields, number
 
 PATIENCE_S: Final = 2.0
 """If no sentinel answers for this long, the reason is logged ..."""
@@ -59,9 +59,13 @@ async def find_master(
         # The combined view may have only a sentinel without state, which meets the others only once this server runs.
         if (newer := successor_of(named, votes or ())) is not None and not await is_here(newer, conf):
             standing = newer
-        is_empty_replica = not saved.any and isinstance(standing, Address)
-        lifts_fence = is_empty_replica and await _may_be_fenced(sentinels, newer or named, votes or ())
-        is_member = lifts_fence and any([await is_here(one, conf) for one in known_members(votes or ())])
+        # The master is asked only if its answer can change the role of this server.
+        is_doubted = lacks_witnesses(votes or ()) or (not saved.any and may_be_replaced(votes or ()))
+        info = (await sentinels.info(newer or named) or {}) if is_doubted and isinstance(standing, Address) else None
+        lifts_fence = info is not None and _may_be_fenced(info, votes or ())
+        is_master_up = info is not None and info.get("role") == "master"
+        members = known_members(votes or (), is_master_up=is_master_up) if lifts_fence else []
+        is_member = any([await is_here(one, conf) for one in members])
         forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
         continues = not_restored and control.was_master(control_files.read(conf), control_files.look(conf))
         step = next_step(
@@ -71,6 +75,7 @@ async def find_master(
             forced=forced,
             continues=continues,
             lifts_fence=lifts_fence,
+            is_master_up=is_master_up,
             is_member=is_member,
             now_s=now_s,
             since_s=since_s,
@@ -98,11 +103,9 @@ async def find_master(
                 await sentinels.changed(told)
 
 
-async def _may_be_fenced(sentinels: Sentinels, master: Address, votes: Sequence[Vote]) -> bool:
-    """Whether the master may have fewer than W replicas. It is asked only if that changes the role of this server."""
-    if not (lacks_witnesses(votes) or may_be_replaced(votes)):
-        return False
-    return number(await sentinels.info(master) or {}, "min_slaves_good_slaves") < max(one.durable for one in votes)
+def _may_be_fenced(info: Fields, votes: Sequence[Vote]) -> bool:
+    """Whether a master with this INFO may have fewer than W replicas."""
+    return number(info, "min_slaves_good_slaves") < max(one.durable for one in votes)
 
 
 def _warning_for(start: Start, name: str) -> str:
@@ -116,8 +119,8 @@ def _warning_for(start: Start, name: str) -> str:
 def _why_no_majority(name: str, named: Address, step: AwaitMajority, problems: str) -> str:
     if step.needs_witness:
         return (
-            f"Cannot start yet: this server is empty, a sentinel is new, and a missing one may know that {named} has "
-            f"been replaced. Bring that one back. If its host is lost for good: trio-sentinel forget {name} SENTINEL"
+            f"Cannot start yet: a sentinel is new, and a missing one may know that {named} has been replaced. "
+            f"Bring that one back. If its host is lost for good: trio-sentinel forget {name} SENTINEL"
         ) + (f". {problems}" if problems else "")
     if not step.needed:
         return "Cannot start yet: this master has no data, and only some sentinels know its replicas"

@@ -135,13 +135,15 @@ class ServedServer(FakeServer):
             return None
         sentinel, master = views[0]
         named = master.current_address
-        saved, votes = self._saved(), [self._vote(one) for _, one in views]
+        saved, votes, reached = self._saved(), [self._vote(one) for _, one in views], self._reached(named)
+        is_master_up = reached is not None and reached.master is None
         step = next_step(
             self._standing(sentinel, master) if named == self.address else named,
             saved,
             votes=votes if starting else None,
-            lifts_fence=not (saved.any or self._is_writable(named)),
-            is_member=self.address in known_members(votes),
+            lifts_fence=reached is None or not reached.accepts_writes,
+            is_master_up=is_master_up,
+            is_member=self.address in known_members(votes, is_master_up=is_master_up),
             now_s=self.world.now_ms / 1000,
             since_s=self._since_s,
             timeout_s=timing.FAILOVER_TIMEOUT_S,
@@ -153,10 +155,10 @@ class ServedServer(FakeServer):
             sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
         return step
 
-    def _is_writable(self, address: Address) -> bool:
+    def _reached(self, address: Address) -> FakeServer | None:
         server = self._cluster.servers.get(address)
         is_reached = server is not None and server.responds and self.network.connects(self.address.host, address.host)
-        return is_reached and server is not None and server.accepts_writes
+        return server if is_reached else None
 
     # ------------------------------------------------------------ the overwrite guard
 
