@@ -75,10 +75,11 @@ class Site:
         return self.user.follow("Apply a change")
 
     def set_inventory(self, lines: str) -> None:
-        """Replace the settings of the master, and run init."""
+        """Replace the settings of the master, and run init. Without `lines`, the inventory is as init has written it."""
         inventory = self.user.workstation.root / "root/shop.toml"
         head, table, _ = inventory.read_text().partition(f"[masters.{MASTER}]\n")
-        inventory.write_text(f'{head}{table}setup = "{self.user.setup}"\n{lines}\n')
+        setup = f'setup = "{self.user.setup}"\n' + "durable = 1\n" * (self.user.setup == "durable")
+        inventory.write_text(f"{head}{table}{setup}{lines}".rstrip() + "\n")
         self.user.type("trio-sentinel init shop")
 
     def findings(self, host: Container) -> dict[str, str]:
