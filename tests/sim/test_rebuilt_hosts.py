@@ -460,6 +460,25 @@ def test_two_hosts_recover_from_a_power_failure_although_one_sentinel_has_lost_i
     assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
 
 
+@pytest.mark.parametrize("stateless", [(0, 1), (0, 1, 2)], ids=["two sentinels", "all sentinels"])
+def test_sentinels_without_state_do_not_make_a_former_replica_the_first_master(stateless) -> None:
+    site = Site(1, authenticates=True)
+    switch_over(site, 2)
+    site.power_off(0)
+    site.advance(10)
+    site.written = site.write(site.servers[2])
+    site.advance(1)
+    site.power_off(1, 2)
+    for host in stateless:
+        site.lose_state(site.sentinels[host], site.servers[0])
+        site.boot(host)
+    site.advance(90)
+    assert site.copies() == [False, True, True] and not servers(site)[0].up
+    if 2 not in stateless:
+        site.boot(2, wait_s=90)
+        assert site.copies() == [True] * 3 and any(one.accepts_writes for one in servers(site))
+
+
 def assert_that_both_copies_stay(site: Site, bring_back, successor) -> None:
     old = servers(site)[0]
     assert old.accepts_writes

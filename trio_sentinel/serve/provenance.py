@@ -81,6 +81,12 @@ def former_of(
     return Former(before.stored, extent.name, extent.size)
 
 
+def has_had_other_masters(stored: Provenance | None) -> bool:
+    """Whether this data may have been copied from another master. That one can have more of it under the same
+    provenance, so the check before an overwrite would not protect it from this server."""
+    return stored is not None and (stored.epoch > 0 or (stored.replaces and stored.is_settled))
+
+
 def starting(
     stored: Provenance | None, *, has_files: bool, has_keys: bool, is_master: bool, is_forced: bool, now_us: int
 ) -> Claim:

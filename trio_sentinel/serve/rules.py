@@ -7,7 +7,8 @@
    positions as the sentinels do (``model/records/ledger.py``), and waits until a better replica has taken over. In
    durable mode it starts detached instead, and an election compares it with the others.
 3. The first start of a deployment has nothing to compare. But a sentinel that has lost its state knows of no data
-   either, so a majority of the configured sentinels must answer, and none of them may know of any.
+   either, so a majority of the configured sentinels must answer, and none of them may know of any. In
+   durable mode, the server's own files must not show an earlier change of master either.
 4. A replica lifts the fence of a durable master that has too few, although that may have been replaced. So it attaches
    only if enough sentinels remember their votes, and no election is open. Otherwise it waits, or starts detached.
 """
@@ -305,6 +306,7 @@ class AwaitMajority:
     """When the time limit began, if there is one. The next step needs it."""
     is_first_start: bool = False
     needs_witness: bool = False
+    has_had_other_masters: bool = False
 
 
 @frozen(kw_only=True)
@@ -374,6 +376,7 @@ def next_step(
     votes: Sequence[Vote] | None,
     forced: bool = False,
     continues: bool = False,
+    has_had_other_masters: bool = False,
     lifts_fence: bool = False,
     is_master_up: bool = False,
     is_member: bool = False,
@@ -388,6 +391,7 @@ def next_step(
         votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
         forced: whether an operator has told this master to start.
         continues: whether it was stopped cleanly as the master, for a restore that was not done.
+        has_had_other_masters: whether its data may have, by ``provenance.py``.
         lifts_fence: whether the master is not known to have W replicas without it.
         is_master_up: whether the master answers in that role. This and the next matter only if it `lifts_fence`.
         is_member: whether it is one of the `known_members`.
@@ -416,6 +420,9 @@ def next_step(
         # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
         is_doubtful = (saved.any or (lifts_fence and is_member)) and may_be_replaced(votes or ())
         return Start(master=detach_address.UNASSIGNED if is_doubtful else named)
+    if votes is not None and standing.durable and is_first_start and saved.any and has_had_other_masters:
+        # It must not start detached either: the sentinels know no other server, so they would elect this one.
+        return AwaitMajority(agreeing=0, needed=0, has_had_other_masters=True)
     if votes is not None and standing.durable and not is_first_start:
         if continues and standing.paused and not (standing.failing_over or may_be_replaced(votes)):
             # The pause blocks an election, which would have nothing to compare: the files have every write of the last

@@ -9,7 +9,7 @@ import trio
 
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve import control, control_files
+from trio_sentinel.serve import control, control_files, provenance
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import (
@@ -74,6 +74,7 @@ async def find_master(
             votes=votes,
             forced=forced,
             continues=continues,
+            has_had_other_masters=provenance.has_had_other_masters(control_files.read_provenance(conf)),
             lifts_fence=lifts_fence,
             is_master_up=is_master_up,
             is_member=is_member,
@@ -121,6 +122,12 @@ def _why_no_majority(name: str, named: Address, step: AwaitMajority, problems: s
         return (
             f"Cannot start yet: a sentinel is new, and a missing one may know that {named} has been replaced. "
             f"Bring that one back. If its host is lost for good: trio-sentinel forget {name} SENTINEL"
+        ) + (f". {problems}" if problems else "")
+    if step.has_had_other_masters:
+        return (
+            "Cannot start yet: the sentinels that answer have lost their state, and another server may have newer data "
+            "than this one. Bring back the other hosts. If all sentinels have lost it, make them monitor the server "
+            f"with the newest data, and create {SIGNAL_FILE} in its data directory. The others then copy it"
         ) + (f". {problems}" if problems else "")
     if not step.needed:
         return "Cannot start yet: this master has no data, and only some sentinels know its replicas"
