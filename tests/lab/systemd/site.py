@@ -75,7 +75,7 @@ class Site:
         return self.user.follow("Apply a change")
 
     def set_inventory(self, lines: str) -> None:
-        """Replace the settings of the master, and run init. Without `lines`, the inventory is as init has written it."""
+        """Replace the settings of the master, and run init. Without `lines`, that undoes all edits."""
         inventory = self.user.workstation.root / "root/shop.toml"
         head, table, _ = inventory.read_text().partition(f"[masters.{MASTER}]\n")
         setup = f'setup = "{self.user.setup}"\n' + "durable = 1\n" * (self.user.setup == "durable")
