@@ -43,6 +43,10 @@ class Guard:
     def note(self) -> ProvenanceNote | None:
         return self.reported and ProvenanceNote(self.server.started_at_ms // 1000, self.reported)
 
+    @property
+    def has_had_other_masters(self) -> bool:
+        return self.server.disk.mode is Persistence.AOF and provenance.has_had_other_masters(self.claim.stored)
+
     def start(self, *, is_master: bool) -> None:
         """The server is about to start from its file."""
         file, self.allowed = self.server.disk.file, None

@@ -20,7 +20,6 @@ from trio_sentinel.model.servers.overwrites import rescued
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import timing
-from trio_sentinel.serve.provenance import has_had_other_masters
 from trio_sentinel.serve.rules import (
     AwaitMajority,
     AwaitReplica,
@@ -142,7 +141,7 @@ class ServedServer(FakeServer):
             self._standing(sentinel, master) if named == self.address else named,
             saved,
             votes=votes if starting else None,
-            has_had_other_masters=has_had_other_masters(self.guard.claim.stored),
+            has_had_other_masters=self.guard.has_had_other_masters,
             lifts_fence=reached is None or not reached.accepts_writes,
             is_master_up=is_master_up,
             is_member=self.address in known_members(votes, is_master_up=is_master_up),
