@@ -116,6 +116,8 @@ def _set_up(site: Site) -> None:
         ("Check the deployment", "on the workstation"),
     ):
         start = time.monotonic()
+        if heading == "Check the deployment":
+            site.wait_ok()  # a master counts its good replicas only once a second, and nobody types that fast
         site.user.follow(heading)
         print(f"{heading}: {commands_in(blocks(heading)[0])} {where}, {time.monotonic() - start:.0f} s", flush=True)
     print(
