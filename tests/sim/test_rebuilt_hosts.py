@@ -394,7 +394,7 @@ def test_a_dead_leaders_delayed_report_is_no_witness_although_a_rebuilt_sentinel
     assert site.copies() == [True] * 3
 
 
-def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int, *, first_forgets: bool = False) -> Site:
+def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int, *, first_forgets=False, followed_s=20) -> Site:
     """The master on the host `first` has missed its failover to the third host, which is off."""
     site = Site(1, authenticates=True)
     switch_over(site, *[first] * bool(first))
@@ -402,7 +402,7 @@ def rebuild_a_host_next_to_a_replaced_master(first: int, rebuilt: int, *, first_
     site.advance(11)
     site.partition([site.servers[first], f"s{first + 1}"])
     site.advance_until(lambda: servers(site)[2].accepts_writes, 40)
-    site.advance(20)
+    site.advance(followed_s)
     site.written = site.write(site.servers[2])
     site.advance(1)
     site.power_off(rebuilt, 2)
@@ -494,6 +494,14 @@ def test_two_sentinels_without_state_revive_a_replaced_master_but_both_copies_st
     """A limit: no running sentinel remembers the failover, so the old master looks like a server that they adopt."""
     site = rebuild_a_host_next_to_a_replaced_master(0, 1, first_forgets=True)
     assert_that_both_copies_stay(site, lambda: site.boot(2), servers(site)[2])
+
+
+def test_a_master_of_less_than_five_seconds_copies_the_revived_one() -> None:
+    """The same limit: so young a promotion looks like a failed one, which must not keep a server detached."""
+    site = rebuild_a_host_next_to_a_replaced_master(0, 1, first_forgets=True, followed_s=1)
+    assert site.copies() == [False, False, True]
+    site.boot(2, wait_s=60)
+    assert site.copies() == [False] * 3
 
 
 def lose_the_leader_whose_voter_knows_only_its_vote():
