@@ -107,7 +107,7 @@ def _start_afresh(master: Master, at_ms: Millis) -> None:
     master.voted_for = None
     master.attempt_at_ms = None
     master.stand_at_ms = None
-    master.failed_attempts = master.timeouts = 0
+    master.reinstated_until_ms = master.failed_attempts = master.timeouts = 0
     master.failover = None
     master.run_id = None
     master.role = Role.MASTER
@@ -428,7 +428,7 @@ def _positions_frozen(state: SentinelState, event: e.PositionsFrozen) -> None:
 def _master_reinstated(state: SentinelState, event: e.MasterReinstated) -> None:
     master = _master(state, event)
     master.failover, master.config_epoch, master.failed_attempts = None, event.epoch, 0
-    master.stand_at_ms = event.retry_at_ms if master.o_down else None
+    master.reinstated_until_ms = event.retry_at_ms
 
 
 def _replica_selected(state: SentinelState, event: e.ReplicaSelected) -> None:

@@ -237,6 +237,9 @@ class Master(Struct, kw_only=True):
     failover: Failover | None = None
     stand_at_ms: Millis | None = None
     """While the master is O_DOWN: when this sentinel starts an election unless another one did so first."""
+    reinstated_until_ms: Millis = 0
+    """Until when a master that this sentinel has reinstated may take to report its role. It counts as down until then,
+    and the agreement on that may end and begin again."""
     changing_since_ms: Millis | None = None
     """When the newest change of master began: this sentinel's own failover, or the switch that another one announced.
     Kept after the switch; None after an aborted failover and after a reset."""

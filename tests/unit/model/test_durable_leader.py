@@ -21,7 +21,8 @@ from tests.unit.model.durable_views import (
 )
 from tests.unit.model.given import P1, P2, peer_address
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import durable
+from trio_sentinel.model.decide import durable, election
+from trio_sentinel.model.evolve import evolve
 from trio_sentinel.model.observations import Contact
 from trio_sentinel.model.servers.durable import detach_address, fence
 from trio_sentinel.model.settings import MasterSettings
@@ -98,6 +99,15 @@ def test_a_leader_that_cannot_detach_enough_servers_aborts(other, limit_ms, time
     assert (event.reason, event.timed_out) == (e.Abort.NO_GOOD_REPLICA, timed_out)
     assert str(B) in event.why
     assert event.retry_at_ms > NOW
+
+
+def test_a_reinstated_master_has_time_to_report_its_role_even_if_the_agreement_begins_again() -> None:
+    view = leader(file(31), file(30), file(30), phase=SelectingReplica(frozen=(M, A, B)), s_down=True)
+    (reinstated,) = view.ask(durable.check)
+    agreed = e.AgreedDown(subject=reinstated.subject, agreed=2, quorum=2, stand_at_ms=NOW, at_ms=NOW)
+    for event in (reinstated, agreed):
+        evolve(view.s.state, event)
+    assert view.ask(election.election_due_ms) == reinstated.retry_at_ms
 
 
 @pytest.mark.parametrize(

@@ -161,7 +161,7 @@ def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
     if s.confirmations(master):
         if choice.blocker(s, master) is not None:
             yield Code.MISSING_REPLICA, NEVER_MS
-        yield Code.ITS_TURN, membership.informed_at_ms(s, master)
+        yield Code.ITS_TURN, max(membership.informed_at_ms(s, master), master.reinstated_until_ms)
     elif (better := awaited(s, master)) is not None:
         yield Code.AWAITS_DATA, better[1] + candidacy.place(s, master) * candidacy.STAND_STEP_MS
     yield Code.NOT_AGREED, _partitioned_until_ms(s, master)
