@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, WRONG_LOGIN, NoAnswer, open_connection
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.provenance import Conflict, Provenance, ProvenanceNote, conflict
 from trio_sentinel.model.records.title import TITLE_SETTING, Stage, Title
 from trio_sentinel.model.servers.durable import detach_address
@@ -62,14 +61,16 @@ class Report(NamedTuple):
 
 
 async def ask_master(master: Address, access: Access) -> Report | None:
-    """None if it does not answer. One connection shows that the provenance and the IDs are of the same process."""
+    """None if it does not answer, or is too busy to. One connection shows that the provenance and the IDs are of the
+    same process."""
     try:
         async with open_connection(master, access, resp3=False, longest=FOUND_SERVER) as connection:
             text, settings = await connection.ask_all([["INFO"], ["CONFIG", "GET", TITLE_SETTING]])
     except NoAnswer as error:
-        return Report() if error.reason.code in (*WRONG_LOGIN, Code.CLIENT_TURNED_AWAY.code) else None
-    if not isinstance(text, str) or isinstance(settings, ErrorText):
-        return Report()
+        return Report() if error.reason.code in WRONG_LOGIN else None
+    errors = [one.text for one in (text, settings) if isinstance(one, ErrorText)]
+    if errors or not isinstance(text, str):
+        return Report() if any(map(is_denial, errors)) else None
     info = info_fields(text)
     if info.get("master_port") == "0" and info.get("loading") == "0" and not keys_in(info):
         return None  # a rebuilt server that awaits an election: it sends no snapshot, and has no data to compare yet
@@ -159,7 +160,7 @@ class OverwriteGuard:
         conf, has_keys = self._conf, saved_data(self._conf).any
         await self._pins.settle()
         self._claim = Claim(stored=control_files.take_provenance(conf), reported=None)
-        self._former = self._replid = None
+        self._former, self._replid, self._was_rescued = None, None, False
         claim = provenance.starting(
             self._claim.stored,
             has_files=uses_aof(conf),
@@ -209,12 +210,12 @@ class OverwriteGuard:
             if is_checked:
                 await (self._pins.keep() if self._source and self._source.is_copied_unchecked else self._pins.release())
             self._source = _Source(address, is_allowed=is_checked) if address.port else None
-        was_rescued, self._was_rescued = self._was_rescued, False
+        self._was_rescued &= info.get("role") == "master"
         claim = provenance.following(self._claim, address, has_received=self._has_received(info))
         if info.get("role") == "master":
             if not claim.is_master:
                 nursery.start_soon(self._ask_for_rescue)
-            elif was_rescued:
+            elif self._was_rescued and not provenance.is_replacement(claim):
                 return provenance.rescued(claim, time.time_ns() // 1000)
             has_copied, now_us = number(info, "second_repl_offset") > 1, time.time_ns() // 1000
             return provenance.as_master(claim, has_copied=has_copied, is_followed=_is_followed(info), now_us=now_us)
@@ -251,7 +252,7 @@ class OverwriteGuard:
         else:
             await self._refuse(session, source, found)
         has_copied = info.get("master_link_status") == "up" and report.replids[:1] == (replid,)
-        source.is_allowed &= found is not None and not has_copied
+        source.is_allowed &= found is not None and not has_copied  # a command excuses one conflict, and no later one
         if has_copied:
             return provenance.linked(claim, report.provenance)
         return claim if found else provenance.attached(claim, source.address, report.provenance)

@@ -120,6 +120,11 @@ def rescued(claim: Claim, now_us: int) -> Claim:
     return Claim(stored=chosen, reported=chosen, is_master=True)
 
 
+def is_replacement(claim: Claim) -> bool:
+    """Whether the claim is already what a rescue makes it."""
+    return claim.reported is not None and claim.reported.replaces and claim.reported.epoch == 0
+
+
 def as_replica(claim: Claim, *, has_copied: bool = False) -> Claim:
     """The server is a replica, or detached. Once it `has_copied` a master, it is no longer a new deployment."""
     reported = claim.stored or (None if has_copied else claim.reported)

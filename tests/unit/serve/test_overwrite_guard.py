@@ -165,6 +165,22 @@ async def test_a_replica_reconnects_to_its_own_master_and_keeps_no_links(site: S
     assert DETACH not in site.replica.commands and not list(site.folder.glob("*.pinned")) and not site.kept
 
 
+@pytest.mark.parametrize(
+    ("error", "is_awaited"),
+    [("ERR max number of clients reached", True), ("BUSY running a script", True), ("NOPERM no", False)],
+)
+async def test_a_master_that_cannot_be_read_yet_has_not_passed(site: Site, nursery, error, is_awaited, autojump_clock):
+    await site.run(nursery)
+    await site.lose_master()
+    site.new_master(REBUILT, "other")
+    site.master.errors = {"INFO": error}
+    await trio.sleep(5)
+    assert bool(list(site.folder.glob("*.pinned"))) is is_awaited
+    site.master.errors = {}
+    await trio.sleep(0.25 if is_awaited else 2)
+    assert DETACH in site.replica.commands
+
+
 async def test_an_empty_replica_is_not_detached(site: Site, nursery, autojump_clock) -> None:
     await site.run(nursery)
     for path in site.folder.glob("files/*"):
@@ -265,6 +281,36 @@ async def test_only_a_rescue_lets_a_promoted_server_replace_all_data(site: Site,
     site.replica.info |= {"role": "master", "master_port": "0"}
     await trio.sleep(2)
     assert site.replica.title.provenance.value.replaces is is_rescued
+
+
+async def test_a_rescue_is_recorded_although_the_first_try_fails(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    site.is_rescued = True
+    site.replica.info |= {"role": "master", "master_port": "0"}
+    while site.guard.note(0).value == OURS:
+        await trio.sleep(0.01)
+    site.replica.errors = {"CONFIG SET": "BUSY running a script"}
+    await trio.sleep(2)
+    site.replica.errors = {}
+    await trio.sleep(2)
+    recorded = site.stored
+    await trio.sleep(2)
+    assert recorded.replaces and site.stored == recorded
+
+
+async def test_a_rescue_does_not_count_for_the_next_process(site: Site, autojump_clock) -> None:
+    server = OwnServer(site.conf, ACCESS, site.deployment.write)
+    site.is_rescued = True
+    await site.guard.before_start(OTHER)
+    site.replica.info |= {"role": "master", "master_port": "0"}
+    with trio.move_on_after(2):
+        await site.guard.run(server)
+    assert site.stored.replaces
+    control_files.save_provenance(site.conf, OURS)
+    await site.guard.before_start(None)
+    with trio.move_on_after(2):
+        await site.guard.run(server)
+    assert site.stored == OURS
 
 
 @pytest.mark.parametrize(("stopped", "expected"), [("same", OURS), ("later", None), ("missing", None)])
