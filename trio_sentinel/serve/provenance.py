@@ -83,8 +83,9 @@ def former_of(
 
 def has_had_other_masters(stored: Provenance | None) -> bool:
     """Whether this data may have been copied from another master. That one can have more of it under the same
-    provenance, so the check before an overwrite would not protect it from this server."""
-    return stored is not None and (stored.epoch > 0 or (stored.replaces and stored.is_settled))
+    provenance, so the check before an overwrite would not protect it from this server. Data of unknown provenance would
+    even replace all other. A replacement begins at epoch 0 again, and is settled once replicas have copied it."""
+    return stored is None or stored.epoch > 0 or (stored.replaces and stored.is_settled)
 
 
 def starting(

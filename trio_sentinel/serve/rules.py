@@ -357,7 +357,8 @@ def may_be_replaced(votes: Sequence[Vote]) -> bool:
 
 def lacks_witnesses(votes: Sequence[Vote]) -> bool:
     """Whether a majority may have replaced a durable master, although none of these sentinels knows it. One that has
-    lost its state is a witness again once it has met all the others, which have then told it their master."""
+    lost its state is a witness again once it has met all the others, which have then told it their master.
+    Only sentinels that one of these has met are counted, or a first installation would wait for its last host."""
     known = max((min(one.sentinels, one.configured) for one in votes if one.durable), default=0)
     return is_majority(known - sum(one.sentinels >= known for one in votes), known)
 

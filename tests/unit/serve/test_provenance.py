@@ -14,7 +14,17 @@ from trio_sentinel.model.records.provenance import (
     conflict,
 )
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.serve.provenance import SETTLED_US, Claim, as_master, as_replica, attached, linked, rescued, starting
+from trio_sentinel.serve.provenance import (
+    SETTLED_US,
+    Claim,
+    as_master,
+    as_replica,
+    attached,
+    has_had_other_masters,
+    linked,
+    rescued,
+    starting,
+)
 
 OURS, NOW = Provenance(100, 5, "bbbbcccc", is_settled=True), 200
 UNSETTLED = OURS._replace(is_settled=False)
@@ -82,6 +92,11 @@ def test_an_empty_server_that_is_elected_begins_another_deployment() -> None:
 def test_data_of_unknown_provenance_gets_one_that_its_replicas_accept(claim: Claim) -> None:
     assert conflict(OURS, promoted(claim).reported) is None
     assert conflict(promoted(claim).stored, Provenance(NOW + 2)) is Conflict.OTHER_DEPLOYMENT
+
+
+@pytest.mark.parametrize(("stored", "expected"), [(None, True), (OURS, True), (NEW, False), (UNRECORDED, False)])
+def test_data_of_unknown_provenance_does_not_pass_for_a_first_masters(stored, expected) -> None:
+    assert has_had_other_masters(stored) is expected
 
 
 def test_a_restore_replaces_the_data_even_if_the_clock_was_set_back() -> None:

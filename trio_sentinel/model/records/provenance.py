@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 ID_CHARS: Final = 4
 KEPT_PROMOTIONS: Final = 24
-"""A server that has missed more promotions cannot be compared with the master, and so is not overwritten."""
+"""A server that has missed so many promotions cannot be compared with the master, and so is not overwritten."""
 
 
 class Provenance(NamedTuple):
@@ -27,7 +27,7 @@ class Provenance(NamedTuple):
     is_settled: bool = False
     """Whether the newest is so old that each replica which has followed it knows it too."""
     replaces: bool = False
-    """Whether an operator has chosen this data over all earlier data."""
+    """Whether this data replaces all earlier data: an operator has chosen it, or its own provenance was not known."""
 
     def promotion(self, epoch: int) -> str | None:
         """The ID of the promotion that began `epoch`; None if it is not known."""
