@@ -274,17 +274,17 @@ class OverwriteGuard:
                 self._log(Level.WARNING, _why_detached(source.address, found))
 
     async def _publish(self, server: OwnServer, session: Session, claim: Claim) -> None:
-        """The title comes first. Without it no replica takes this provenance, so the record must not insist on it."""
-        if (claim.reported, claim.stored) != (self._claim.reported, self._claim.stored):
-            note = None if claim.reported is None else ProvenanceNote(server.started_at_s, claim.reported)
-            try:
-                await session.change_title(lambda title: replace(title, provenance=note))
-            except PermissionError as error:
-                if is_denial(str(error)):
-                    server.warn(CANNOT_GUARD, error)
-                    await self._store(Claim(stored=None, reported=None))
-                    await trio.sleep(REJECTED_S)
-                return
+        """The title comes first. Without it no replica takes this provenance, so the record must not insist on it.
+        It is compared at each look, because a sentinel may write back a title that it had read before the note."""
+        note = None if claim.reported is None else ProvenanceNote(server.started_at_s, claim.reported)
+        try:
+            await session.change_title(lambda title: replace(title, provenance=note))
+        except PermissionError as error:
+            if is_denial(str(error)):
+                server.warn(CANNOT_GUARD, error)
+                await self._store(Claim(stored=None, reported=None))
+                await trio.sleep(REJECTED_S)
+            return
         await self._store(claim)
 
     async def _store(self, claim: Claim) -> None:

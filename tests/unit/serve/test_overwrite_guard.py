@@ -97,6 +97,13 @@ async def test_a_linked_replica_follows_the_epoch_of_its_master(site: Site, nurs
     assert site.stored == site.replica.title.provenance.value == later
 
 
+async def test_a_note_that_another_writer_of_the_title_has_undone_returns(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    site.replica.settings[TITLE_SETTING] = "{title}"
+    await trio.sleep(1)
+    assert site.replica.title.provenance.value == OURS
+
+
 LATER = Provenance(100, 6, "aaaabbbb")
 
 
