@@ -324,5 +324,6 @@ def _why_detached(master: Address, found: Conflict) -> str:
     return (
         f"The data of the master {master} {found.value}. This server stays detached and keeps its own. "
         "To give up the master's data, send this server SAVE, and restore its dump.rdb on the master (docs/backup.md). "
+        "That replaces the data of all servers, so first compare the other detached ones. Then restart each of them. "
         f"To erase this server instead, send it REPLICAOF {master.host} {master.port}"
     )

@@ -127,7 +127,8 @@ def _why_no_majority(name: str, named: Address, step: AwaitMajority, problems: s
         return (
             "Cannot start yet: the sentinels that answer have lost their state, and another server may have newer data "
             "than this one. Bring back the other hosts. If all sentinels have lost it, make them monitor the server "
-            f"with the newest data, and create {SIGNAL_FILE} in its data directory. The others then copy it"
+            f"with the newest data, create {SIGNAL_FILE} in its data directory, and restart it. Then restart the "
+            "others, which copy it"
         ) + (f". {problems}" if problems else "")
     if not step.needed:
         return "Cannot start yet: this master has no data, and only some sentinels know its replicas"

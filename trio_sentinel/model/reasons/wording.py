@@ -230,8 +230,9 @@ class Code(enum.Enum):
     DATA_CONFLICT = ("data-conflict",
         "{address} is not attached, because that would erase its data, and the master's data {why}",
         "Choose which data to keep. The number of keys is {keys} there, and {master_keys} on the master. To give up "
-        "the master's data, send {address} SAVE, and restore its dump.rdb on the master (docs/backup.md). To erase "
-        "{address} instead: " + ATTACH)
+        "the master's data, send {address} SAVE, and restore its dump.rdb on the master (docs/backup.md). That "
+        "replaces the data of all servers, so first check each host: it may have one that no sentinel knows. "
+        "Afterwards, restart those that stay detached. To erase {address} instead: " + ATTACH)
     CUTOVER_UNVERIFIED = ("cutover-unverified",
         "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
         "For the state of the import and the next step: trio-sentinel import {master} {source} --check")
