@@ -280,11 +280,12 @@ class OverwriteGuard:
         try:
             await session.change_title(lambda title: replace(title, provenance=note))
         except PermissionError as error:
-            if is_denial(str(error)):
-                server.warn(CANNOT_GUARD, error)
-                await self._store(Claim(stored=None, reported=None))
-                await trio.sleep(REJECTED_S)
-            return
+            if (claim.reported, claim.stored) != (self._claim.reported, self._claim.stored):
+                if is_denial(str(error)):
+                    server.warn(CANNOT_GUARD, error)
+                    await self._store(Claim(stored=None, reported=None))
+                    await trio.sleep(REJECTED_S)
+                return
         await self._store(claim)
 
     async def _store(self, claim: Claim) -> None:

@@ -104,6 +104,13 @@ async def test_a_note_that_another_writer_of_the_title_has_undone_returns(site: 
     assert site.replica.title.provenance.value == OURS
 
 
+async def test_a_denial_does_not_void_a_record_that_is_still_true(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    site.replica.errors = {"CONFIG": "NOPERM no"}
+    await trio.sleep(1)
+    assert site.stored == OURS
+
+
 LATER = Provenance(100, 6, "aaaabbbb")
 
 
