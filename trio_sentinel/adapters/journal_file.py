@@ -1,7 +1,7 @@
 """The journal on disk: an SQLite file that this process alone has open.
 
 1. A commit waits for no fsync (WAL, synchronous=NORMAL), so the disk stays free for votes. A power failure can take the
-   last seconds from the journal, and nothing else.
+   last seconds from the journal. Only a loss report is flushed: nothing else may show that writes are gone.
 2. The lock is exclusive. So no second connection can write or checkpoint, which corrupts files in SQLite before 3.51.3.
 3. A file that is damaged is renamed, and a new one begun. A file that is no journal, or that a newer version of this
    program wrote, is left alone: the operator may have named the wrong one.
@@ -168,6 +168,8 @@ class JournalFile:
             disk = os.statvfs(self.path)
             if disk.f_bavail * disk.f_frsize < self.keep_free_bytes:
                 raise OSError(errno.ENOSPC, f"the disk of {self.path} is nearly full")
+            has_loss = any(entry.event == DATA_LOSS for entry in entries)
+            connection.execute(f"PRAGMA synchronous={'FULL' if has_loss else 'NORMAL'}")
             connection.execute("BEGIN")
             version = 1 + len(self.migrations)
             for table, rows in (("entries", map(_row, entries)), ("failovers", map(_row, records))):

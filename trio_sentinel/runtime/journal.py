@@ -29,7 +29,7 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import STOPPED, FailoverReader, interrupted
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.journal import DOWN_EVENTS, RECHECKED, degraded_masters, entry_of
-from trio_sentinel.reports.losses import best_losses, last_losses, loss_in
+from trio_sentinel.reports.losses import DATA_LOSS, best_losses, last_losses, loss_in
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
 
@@ -42,7 +42,7 @@ MAX_LIMIT: Final = 1000
 LOSSES_IN_STATUS: Final = 5
 """How many reports of data loss the status of one master has, and as many with the verdict ``none``."""
 JOIN_S: Final = 1.0
-"""How long entries wait, so that one write serves many."""
+"""How long entries wait, so that one write serves many. A loss report ends the wait."""
 RETRY_S: Final = 10.0
 READ_S: Final = 2.0
 """If the disk takes longer for an answer, the answer has only what is in memory."""
@@ -117,6 +117,7 @@ class Journal:
         self._was_open = False
         self._problem: str | None = OFF if make_store is None else None
         self._unsaved = AsyncBool()
+        self._has_unsaved_loss = AsyncBool()
         self._one = trio.CapacityLimiter(1)
         self._lock = threading.Lock()
         self._saving = trio.Lock()
@@ -140,6 +141,7 @@ class Journal:
         self._recent.append(entry)
         self._keep(self._reader.read(entry, self._state.my_id))
         self._keep_loss(entry)
+        self._has_unsaved_loss.value |= entry.event == DATA_LOSS
         self._unsaved.value = True
         self._last.value = entry.id
 
@@ -183,8 +185,9 @@ class Journal:
         try:
             while True:
                 await self._unsaved.wait_value(True)
-                await trio.sleep(JOIN_S)
-                self._unsaved.value = False
+                with trio.move_on_after(JOIN_S):
+                    await self._has_unsaved_loss.wait_value(True)
+                self._unsaved.value = self._has_unsaved_loss.value = False
                 if not await self._save():
                     await trio.sleep(RETRY_S)
                     self._unsaved.value = True

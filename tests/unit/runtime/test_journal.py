@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -379,3 +380,15 @@ async def test_the_recheck_is_recorded_only_after_a_start_with_a_server_down(qui
             one.hear(1)
             await one.wait_kept(kept)
     assert [entry.event for entry in store.kept.values()] == ["+sdown", STOPPED, "+sdown", RECHECKED, STOPPED]
+
+
+async def test_a_loss_report_does_not_wait_for_a_batch(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runtime_journal, "JOIN_S", math.inf)
+    async with running(recorder := Recorder()):
+        recorder.hear(1)
+        await wait_all_tasks_blocked()
+        assert not recorder.store.kept
+        event = DataLossAssessed(subject=subject(), loss=Loss(verdict="unknown", replid="old"), at_ms=0)
+        recorder.journal.hear(event, notifications_of(event))
+        with trio.fail_after(60):
+            await recorder.wait_kept(2)
