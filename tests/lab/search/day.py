@@ -149,7 +149,11 @@ class Player:
             for host in self.site.others(self.master):
                 keys = oracle.differing_keys(data, other := self._dataset(host))
                 values = [str(one.get(key))[:300] for key in keys[:1] for one in (data, other)]
-                check(not keys, f"{self.master} and {host} differ in {keys}: {values}")
+                text = f"{self.master} and {host} differ in {keys}: {values}"
+                if keys and oracle.is_field_expiry_fault(keys, self.day.server, self.clients.accepted):
+                    self._excuse(f"the expiry of hash fields: {text}")
+                else:
+                    check(not keys, text)
             return data
 
         wait_until(is_serving, "it has recovered", seconds=RECOVERY_S, pause=1, longest_pause=2)
@@ -231,7 +235,7 @@ class Player:
 
     def _excuse(self, harm: str) -> None:
         if self.is_judged:
-            self.outcome.excuses.append(f"{harm}; empty disks: {self.hardware.replaced or 'none'}")
+            self.outcome.excuses.append(f"{harm} (empty disks: {self.hardware.replaced or 'none'})")
             self.timeline.note(f"EXCUSED {self.outcome.excuses[-1]}")
 
     def _find(self, *findings: Finding) -> None:

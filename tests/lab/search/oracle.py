@@ -24,6 +24,7 @@ READS = {
     "vectorset": ("VRANGE", "-", "+"),
     "array": ("ARSCAN", 0, 10_000),
 }
+FIELD_EXPIRY = frozenset(("hexpire", "hexpireat", "hpexpire", "hpexpireat", "hgetex", "hsetex"))
 Dataset = dict[tuple[int, str], Any]
 """The value and the expiry time of each key, by database and name."""
 
@@ -94,6 +95,13 @@ def _comparable(kind: str, value: Any) -> Any:
 
 def differing_keys(one: Dataset, other: Dataset) -> list[tuple[int, str]]:
     return sorted(key for key in one.keys() | other.keys() if one.get(key) != other.get(key))
+
+
+def is_field_expiry_fault(keys: Sequence[tuple[int, str]], server: str, accepted: Mapping[str, int]) -> bool:
+    """Whether the fault of Redis that docs/durability.md names explains why servers differ in `keys`. A lost field
+    changes the results of later commands, such as RENAME, so it can spread to every hash of the workload."""
+    has_expiry = server == "redis-8" and any(accepted.get(name) for name in FIELD_EXPIRY)
+    return has_expiry and all(key.startswith("hash:") for _, key in keys)
 
 
 def missing(writes: Sequence[Write], data: Dataset) -> list[Write]:

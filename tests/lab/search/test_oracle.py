@@ -4,7 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from tests.lab.search.oracle import BEGUN, ENDED, Evidence, Write, differing_keys, has_split_brain, judge
+from tests.lab.search.oracle import (
+    BEGUN,
+    ENDED,
+    Evidence,
+    Write,
+    differing_keys,
+    has_split_brain,
+    is_field_expiry_fault,
+    judge,
+)
 
 ADMITS, DENIES = {"verdict": "unknown", "confirmed": "unknown"}, {"verdict": "none", "confirmed": "kept"}
 ONLY_UNCONFIRMED = {"verdict": "lost", "confirmed": "kept"}
@@ -44,6 +53,14 @@ def test_servers_differ_by_a_value_an_expiry_time_or_a_key() -> None:
     one = {(0, "same"): ("x", -1), (0, "time"): ("x", 5), (0, "value"): ("x", -1)}
     other = one | {(0, "time"): ("x", 6), (0, "value"): ("y", -1), (1, "same"): ("x", -1)}
     assert differing_keys(one, other) == [(0, "time"), (0, "value"), (1, "same")]
+
+
+def test_only_the_hashes_of_a_redis_with_expiring_fields_may_differ() -> None:
+    hashes, expiring = [(0, "hash:1")], {"hexpire": 1}
+    assert is_field_expiry_fault(hashes, "redis-8", expiring)
+    assert not is_field_expiry_fault(hashes, "valkey", expiring)
+    assert not is_field_expiry_fault(hashes, "redis-8", {"hexpire": 0, "hset": 1})
+    assert not is_field_expiry_fault([*hashes, (0, ENDED)], "redis-8", expiring)
 
 
 @pytest.mark.parametrize(("servers", "expected"), [("aab", False), ("aba", True)])

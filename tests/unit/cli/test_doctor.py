@@ -232,9 +232,9 @@ def test_a_server_that_would_write_as_a_replica_is_announced(name: str) -> None:
 
 
 @pytest.mark.parametrize("appendonly", [True, False])
-def test_expiring_hash_fields_are_at_risk_only_in_an_append_only_file(appendonly: bool) -> None:
+def test_expiring_hash_fields_are_at_risk_with_any_persistence(appendonly: bool) -> None:
     servers = [evolve(one, has_expiring_fields=True, profile=Profile(appendonly=appendonly)) for one in GOOD]
-    assert codes(preflight.about_data(MM, servers)) == ["field-expiry"] * appendonly
+    assert codes(preflight.about_data(MM, servers)) == ["field-expiry"]
 
 
 def test_a_masterauth_that_another_server_refuses() -> None:

@@ -234,7 +234,7 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
     if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
-    if expiring := [str(one.address) for one in reached if one.has_expiring_fields and one.profile.appendonly]:
+    if expiring := [str(one.address) for one in reached if one.has_expiring_fields]:
         yield finding("warning", master.name, because(Code.FIELD_EXPIRY, servers=", ".join(expiring)))
 
 

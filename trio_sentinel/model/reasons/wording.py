@@ -723,8 +723,8 @@ class Code(enum.Enum):
         "lagging replica can be promoted, and confirmed writes lost",
         "Remove that setting from the server's configuration, and restart it")
     FIELD_EXPIRY = ("field-expiry",
-        "Hash fields have expiry times on {servers}. When Redis loads its append-only file, it can lose a field whose "
-        "expiry was extended or removed, or reset its value",
+        "Hash fields have expiry times on {servers}. When Redis lags as a replica or loads its append-only file, it "
+        "can lose a field whose expiry was extended or removed, or reset its value",
         "Let whole keys expire instead, or do not change a field once it has an expiry time")
     SMALL_OUTPUT_BUFFER = ("small-output-buffer",
         "A full resynchronisation may never finish. By the last snapshot it takes about {seconds} s, and the current "
