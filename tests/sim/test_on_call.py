@@ -10,6 +10,7 @@ from tests.tools.on_call.shift import options_of, work
 from trio_sentinel.model.diagnosis import advice, outage
 from trio_sentinel.model.diagnosis.causes import diagnosis
 from trio_sentinel.model.diagnosis.steps import NextStep
+from trio_sentinel.model.events import ReplicaSelected
 from trio_sentinel.model.reasons.wording import Code, Step
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.world import World
@@ -32,9 +33,15 @@ def test_the_next_steps_are_safe_and_end_the_outage(options) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.xfail(raises=AssertionError, reason="until a running replica is counted, it may have more than a file")
-def test_a_drained_replica_is_not_promoted_while_a_restarted_one_has_every_write() -> None:
-    assert work(options_of(9910067)).findings == []
+def test_a_drained_replica_is_promoted_if_the_restarted_servers_may_lack_its_writes() -> None:
+    options = options_of(9910067)
+    cluster = Cluster(World(options.seed), options.latency_ms)
+    assert work(options, cluster).findings == []
+    first, second, *_, last = (one.event for one in cluster.event_log if isinstance(one.event, ReplicaSelected))
+    drained = second.address
+    assert "drained" in dict(first.not_chosen)[drained]
+    assert [why for _, why in second.not_chosen] == ["It may lack confirmed writes"]
+    assert last.address != drained
 
 
 @pytest.mark.long

@@ -70,7 +70,8 @@ class Orders:
 
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
         """Whether durable mode has no other replica with the whole stream that it could promote. No sentinel can know
-        whether the missing end of a stream has writes, or only markers and PINGs."""
+        whether the missing end of a stream has writes, or only markers and PINGs. Nor can it know at once that a
+        restarted server, which has no stream, has all that a running one has."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
         if chosen is None or not cluster.extras.confirmations(name):
@@ -81,6 +82,7 @@ class Orders:
             and (one.runs and one.obeys and one.priority != 0 and one.data.contains(chosen.data))
             and one.data.markers >= chosen.data.markers
             and (one.replid != chosen.replid or one.stream.offset >= chosen.stream.offset)
+            and (one.stream.offset > 0 or chosen.stream.offset == 0)
             and cluster.network.is_clear(leader.address.host, one.address.host)
             and not is_drained(state, one.address, leader.clock_ms())
             for one in others
