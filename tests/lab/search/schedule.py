@@ -38,6 +38,8 @@ OPERATIONS = {
     "maxmemory": 1,
 }
 """The weight of each kind of step. ``steps.py`` has a function for each."""
+LASTING_S = (60, 150)
+"""A few steps outlast ``failover-timeout``, and the time for which the sentinels wait for a dead host."""
 
 
 class Step(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -142,4 +144,7 @@ def _step(rng: Random, kind: str, count: int) -> Step:
     if 0 not in hosts and rng.random() < 0.3:
         hosts[0] = 0
     seconds = [round(rng.uniform(*rng.choice(((0, 3), (3, 15), (3, 15), (15, 35)))), 2) for _ in hosts]
-    return Step(kind=kind, hosts=hosts, seconds=seconds, seed=rng.getrandbits(32))
+    step = Step(kind=kind, hosts=hosts, seconds=seconds, seed=rng.getrandbits(32))
+    if (rare := Random(f"{step.seed}/lasting")).random() < 0.03:
+        step.seconds[0] = round(rare.uniform(*LASTING_S), 2)
+    return step
