@@ -6,6 +6,7 @@ deletes records together with the files that they describe.
 
 from __future__ import annotations
 
+import errno
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -145,11 +146,20 @@ def _provenance_record(conf: ServerConf) -> tuple[Provenance | None, Former | No
 
 
 def save_provenance(conf: ServerConf, provenance: Provenance | None, former: Former | None = None) -> None:
-    """Replace that record atomically. Raises OSError."""
-    draft = _path(conf, "provenance.tmp")
-    draft.write_bytes(msgspec.json.encode((provenance, former)))
-    sync(draft)
-    sync(draft.replace(_path(conf, "provenance")).parent)
+    """Replace that record atomically. On a full disk, its block is overwritten instead. Raises OSError."""
+    record, draft = _path(conf, "provenance"), _path(conf, "provenance.tmp")
+    content = msgspec.json.encode((provenance, former))
+    try:
+        draft.write_bytes(content)
+        sync(draft)
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not record.exists():
+            raise
+        with record.open("r+b") as file:
+            file.write(content.ljust(record.stat().st_size))
+        sync(record)
+    else:
+        sync(draft.replace(record).parent)
 
 
 def _sync_data(conf: ServerConf) -> None:

@@ -139,6 +139,7 @@ class OverwriteGuard:
         self._conf, self._access, self._log = conf, access, log
         self._claim = Claim(stored=None, reported=None)
         self._former: Former | None = None
+        self._is_unsaved = False
         self._replid: str | None = None
         """The server's replication ID at the last look."""
         self._source: _Source | None = None
@@ -289,17 +290,21 @@ class OverwriteGuard:
         await self._store(claim)
 
     async def _store(self, claim: Claim) -> None:
+        """A failed save is retried at each look. A stale record would make the server look like an older copy."""
         before, self._claim = self._claim, claim
-        if claim.stored != before.stored or self._former is not None:
+        if claim.stored != before.stored or self._former is not None or self._is_unsaved:
             try:
                 await trio.to_thread.run_sync(self._save, before, claim)
+                self._is_unsaved = False
             except OSError as error:
-                self._log(Level.WARNING, f"Cannot record where the server's data comes from: {error}")
+                if not self._is_unsaved:
+                    self._log(Level.WARNING, f"Cannot record where the server's data comes from: {error}")
+                self._is_unsaved = True
 
     def _save(self, before: Claim, claim: Claim) -> None:
         recorded, extent = self._former, control_files.look(self._conf).extent
         self._former = provenance.former_of(recorded, before, claim, extent, awaits_rewrite=awaits_rewrite(self._conf))
-        if (claim.stored, self._former) != (before.stored, recorded):
+        if (claim.stored, self._former) != (before.stored, recorded) or self._is_unsaved:
             control_files.save_provenance(self._conf, claim.stored, self._former)
 
 

@@ -114,6 +114,24 @@ async def test_a_denial_does_not_void_a_record_that_is_still_true(site: Site, nu
 LATER = Provenance(100, 6, "aaaabbbb")
 
 
+async def test_a_record_that_could_not_be_saved_is_saved_later(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    (obstacle := site.folder / "a.aof.provenance.tmp").mkdir()
+    site.new_master(LATER, "ours")
+    await trio.sleep(30)
+    assert site.stored == OURS and sum("Cannot record" in line for line in site.deployment.log) == 1
+    obstacle.rmdir()
+    await trio.sleep(1)
+    assert site.stored == LATER
+
+
+@pytest.mark.parametrize("later", [LATER, Provenance(1)], ids=["longer", "shorter"])
+async def test_a_full_disk_does_not_keep_the_record_from_changing(site: Site, later: Provenance) -> None:
+    (site.folder / "a.aof.provenance.tmp").symlink_to("/dev/full")
+    control_files.save_provenance(site.conf, later)
+    assert site.stored == later
+
+
 async def attach_to_successor(site: Site, nursery: trio.Nursery) -> None:
     site.new_master(LATER, "successor")
     site.replica.info["master_link_status"] = "down"
