@@ -42,8 +42,11 @@ class Clients:
         """The acknowledged ones, in the order of their replies."""
         self.stale_reads: list[int] = []
         """Confirmed writes that a later read through the relay did not see."""
+        self.fresh_reads = 0
         self.served_at_s = time.monotonic()
         """When a client that follows the manual last had a write acknowledged."""
+        self.each_served_at_s: dict[str, float] = {}
+        """The same for each of them."""
         self.accepted: Counter[str] = Counter()
         """How often the servers have run each random command without an error."""
         self._site, self._day, self._grammar = site, day, grammar
@@ -56,9 +59,12 @@ class Clients:
     @contextmanager
     def running(self) -> Iterator[None]:
         hosts = self._site.hosts
-        clients = [(partial(self._discover, first), self._use_master) for first in range(2)]
+        writers = {f"the client of sentinel {first + 1}": partial(self._discover, first) for first in range(2)}
+        if self._day.haproxy:
+            writers["the client of HAProxy"] = lambda rng: (rng.choice(hosts).address, WRITE_PORT)
+        self.each_served_at_s = dict.fromkeys(writers, 0.0)
+        clients = [(find, partial(self._use_master, name)) for name, find in writers.items()]
         clients += [(partial(self._discover, 2), self._read_last_write)] * self._has_relay
-        clients += [(lambda rng: (rng.choice(hosts).address, WRITE_PORT), self._use_master)] * self._day.haproxy
         clients += [(lambda _, host=host: (host.address, SERVER_PORT), self._use_server) for host in hosts]
         with ThreadPoolExecutor(len(clients)) as pool:
             for number, (find, act) in enumerate(clients):
@@ -101,11 +107,11 @@ class Clients:
                     return reply[0], int(reply[1])
         raise ConnectionError("no sentinel names a master")
 
-    def _use_master(self, conn: Conn, rng: Random) -> None:
+    def _use_master(self, name: str, conn: Conn, rng: Random) -> None:
         if rng.random() < 0.1:
             conn.ask(rng.choice(("PUBLISH", "SPUBLISH")), "news", "x" * rng.choice((1, 100, 5000)))
         elif self._write(conn, rng, waits=False):
-            self.served_at_s = time.monotonic()
+            self.served_at_s = self.each_served_at_s[name] = time.monotonic()
         else:
             raise ConnectionError("it may not be the master")
 
@@ -122,6 +128,8 @@ class Clients:
                 self.stale_reads.append(write.number)
             elif isinstance(reply, Exception):
                 raise ConnectionError(reply)
+            else:
+                self.fresh_reads += 1
 
     def _write(self, conn: Conn, rng: Random, *, waits: bool) -> bool:
         """Returns whether it was acknowledged."""

@@ -13,9 +13,11 @@ import shutil
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from random import Random
@@ -26,6 +28,7 @@ from tests.lab.harness.machines import SERVER_PORT, open_machines
 from tests.lab.harness.waiting import NotYet, Wrong, check, wait_until
 from tests.lab.search import commands, oracle, schedule
 from tests.lab.search.clients import Clients
+from tests.lab.search.files import read_files
 from tests.lab.search.hardware import Hardware
 from tests.lab.search.oracle import Dataset, Evidence, Finding, Write
 from tests.lab.search.schedule import Round, Step
@@ -39,7 +42,11 @@ NOTICE_S = 20
 """By then the sentinels have had ``down-after-milliseconds`` and an INFO period to notice that writes have stopped."""
 RECONNECT_S = 10
 """A client needs at most this long to give up a dead connection, and to find a master that works."""
+FAILOVER_S = 45
+"""After this long with only a minority of the hosts away, the others must have taken over."""
 FLUSH_S, STALL_S = 2.5, 1.0
+HARMLESS = ("switchover", "sentinel-failover", "rewrite", "save", "pause")
+"""The steps that leave their hosts as they were."""
 DECISIONS = ("data-conflict", "trio-sentinel rescue")
 
 
@@ -55,6 +62,11 @@ class Player:
         self.promise = self.promise_before = "flushed"
         self.status_ok_at_s: float | None = None
         self.status_asked_at_s = 0.0
+        self.active: list[Step] = []
+        self.changed_at_s = 0.0
+        """When a step last began or ended."""
+        self.harmed: set[Host] = set()
+        """The hosts that the steps of this round have hit."""
         self.master = site.wait_healthy(RECOVERY_S)
         with closing(site.connect((self.master.address, SERVER_PORT), "app", 30)) as conn:
             listed, rng = commands.listed(conn), Random(self.day.seed)
@@ -70,20 +82,26 @@ class Player:
             for number, one in enumerate(self.day.rounds, 1):
                 if self.outcome.findings or not self._play_round(number, one):
                     break
+        self.outcome.totals["reads that saw the last confirmed write"] = self.clients.fresh_reads
+        self._find(*(Finding("traceback", f"{one} has logged an exception") for one in self.timeline.tracebacks))
 
     def _play_round(self, number: int, one: Round) -> bool:
         """Returns whether the deployment has recovered."""
         self.timeline.note(f"ROUND {number}: {one.load} clients; the master is on {self.master}")
         self.outcome.totals["rounds"] += 1
-        self.hardware.replaced.clear()
+        self.hardware.begin_round()
+        self.harmed.clear()
         self._set_load(one.load)
         began_at_s = time.monotonic()
         with ThreadPoolExecutor(max(1, len(one.steps))) as pool:
             tasks = [pool.submit(self._act, step, self._aim(step)) for step in one.steps]
+            was_judged = False
             while wait(tasks, 1).not_done:
                 self._watch_status()
+                was_judged |= self._watch_failover()
         for task in tasks:
             task.result()
+        self.outcome.totals["rounds with a minority away for long"] += was_judged
         try:
             data = self._recover()
         except Wrong as wrong:
@@ -109,7 +127,12 @@ class Player:
         self.timeline.note(f"{step.kind} begins: {seconds}")
         self.outcome.steps[step.kind] += 1
         context = Context(self.site, self.hardware, self.timeline, Random(step.seed), seconds, self.follow_ups)
+        self.harmed.update(() if step.kind in HARMLESS else hosts)
+        self.changed_at_s = time.monotonic()
+        self.active.append(step)
         took_effect = STEPS[step.kind](context)
+        self.changed_at_s = time.monotonic()
+        self.active.remove(step)
         self.outcome.effective_steps[step.kind] += took_effect
         self.timeline.note(f"{step.kind} ends")
 
@@ -131,6 +154,16 @@ class Player:
             if now_s - (self.status_ok_at_s or now_s) > RECONNECT_S and served_at_s == self.clients.served_at_s:
                 self._find(Finding("false-ok", f"status says ok after {now_s - served_at_s:.0f} s without a write"))
 
+    def _watch_failover(self) -> bool:
+        """Faults that stay within a minority of the hosts must not stop the others. Returns whether that applies."""
+        now_s, kinds = time.monotonic(), {step.kind for step in [*self.active]}
+        is_confined = len(self.harmed) <= self.day.minority and kinds <= {*schedule.ABSENCES} and not self.follow_ups
+        if not (is_confined and self.clients.load != "idle" and now_s - self.changed_at_s > FAILOVER_S):
+            return False
+        if (silent_s := now_s - self.clients.served_at_s) > FAILOVER_S:
+            self._find(Finding("no-failover", f"no write for {silent_s:.0f} s, with faults only on {self.harmed}"))
+        return True
+
     def _recover(self) -> Dataset:
         """Wait until clients write, and then until all servers have the same data, which is returned. Raises Wrong."""
         self._set_load("busy")
@@ -140,26 +173,35 @@ class Player:
             self.follow_ups[:] = [one for one in self.follow_ups if not one()]
             self.master, since_s = self.site.settled_master(), time.monotonic()
             time.sleep(1)
-            check(self.clients.served_at_s > since_s, "no client can write")
+            unserved = [name for name, at_s in self.clients.each_served_at_s.items() if at_s < since_s]
+            check(not unserved, f"no write by {', '.join(unserved)}")
             return not (self.follow_ups and self.is_judged)
-
-        def common_data() -> Dataset:
-            self.master = self.site.settled_master()
-            data = self._dataset(self.master)
-            for host in self.site.others(self.master):
-                keys = oracle.differing_keys(data, other := self._dataset(host))
-                values = [str(one.get(key))[:300] for key in keys[:1] for one in (data, other)]
-                text = f"{self.master} and {host} differ in {keys}: {values}"
-                if keys and oracle.is_field_expiry_fault(keys, self.day.server, self.clients.accepted):
-                    self._excuse(f"the expiry of hash fields: {text}")
-                else:
-                    check(not keys, text)
-            return data
 
         wait_until(is_serving, "it has recovered", seconds=RECOVERY_S, pause=1, longest_pause=2)
         self.clients.rest()
         time.sleep(FLUSH_S)
-        return wait_until(common_data, "all servers have the same data", pause=1, longest_pause=2)
+        differences: Counter[str] = Counter()
+        what = "all servers and their files have the same data"
+        return wait_until(lambda: self._common_data(differences), what, pause=1, longest_pause=2)
+
+    def _common_data(self, differences: Counter[str]) -> Dataset:
+        """`differences` counts those of earlier calls, because a replica that merely lags differs only once."""
+        self.master = self.site.settled_master()
+        data = self._dataset(self.master)
+        copies = {str(host): partial(self._dataset, host) for host in self.site.others(self.master)}
+        for host in self.site.hosts if self.is_judged else ():
+            copies[f"the files of {host}"] = partial(read_files, self.site, host, self.day.server)
+        faults = []
+        for name, read in copies.items():
+            if keys := oracle.differing_keys(data, other := read()):
+                values = [str(one.get(keys[0]))[-300:] for one in (data, other)]
+                differences[text := f"{self.master} and {name} differ in {keys}: {values}"] += 1
+                check(oracle.is_field_expiry_fault(keys, self.day.server, self.clients.accepted), text)
+                faults.append(text)
+        check(all(differences[one] > 1 for one in faults), faults)
+        if faults:
+            self._excuse(f"the expiry of hash fields: {faults[0]}")
+        return data
 
     def _dataset(self, host: Host) -> Dataset:
         with closing(self.site.connect((host.address, SERVER_PORT), "app", 30)) as conn:
@@ -183,7 +225,6 @@ class Player:
         for write in lost[:1] + lost[1:][-1:]:
             self.timeline.note(f"lost {time.monotonic() - write.replied_at_s:.2f} s ago: {write}")
         self._find(*oracle.judge(seen))
-        self._find(*(Finding("traceback", f"{one} has logged an exception") for one in self.timeline.tracebacks))
         if self.day.setup == "durable" and not is_guaranteed and any(one.is_confirmed for one in lost):
             self._excuse("confirmed writes are lost outside the guarantee")
         gone = lost + oracle.missing(self.earlier_writes, data)
@@ -203,18 +244,21 @@ class Player:
         return [one for one in writes if one.number not in numbers]
 
     def _is_guaranteed(self) -> bool:
-        """A weaker promise in ``status`` counts only once the operator has changed a setting that can explain it."""
-        if self.day.setup == "durable" and self.outcome.steps["io-threads"]:
+        """With I/O threads, Redis 8 can lose confirmed writes in a power failure. ``status`` must have said so."""
+        if self.day.setup != "durable":
+            return False
+        if self.hardware.has_had_io_threads and self.day.server == "redis-8":
             self.promise_before, self.promise = self.promise, self._ask_json("status")["masters"][0]["promise"]
-        is_promised = self.day.setup == "durable" and self.promise == self.promise_before == "flushed"
-        return is_promised and sum("server" in kinds for kinds in self.hardware.replaced.values()) <= self.day.minority
+        may_be_unflushed = self.hardware.has_lost_power and {self.promise, self.promise_before} != {"flushed"}
+        return not may_be_unflushed and self.hardware.emptied("server") <= self.day.minority
 
     def _judge_outage(self, seen: str) -> None:
-        """Only the loss of most disks may need an operator. ``status`` must then ask for a decision about the data,
-        and the data must be there."""
+        """An operator may be needed only if most servers or most sentinels have lost their disks. ``status`` must then
+        ask for a decision about the data, and the data must be there."""
         self.outcome.totals["rounds without recovery"] += 1
         status = self.site.operate("status", "--json")
-        if len(self.hardware.replaced) <= self.day.minority or not any(one in status.stdout for one in DECISIONS):
+        emptied = max(map(self.hardware.emptied, ("server", "sentinel")))
+        if emptied <= self.day.minority or not any(one in status.stdout for one in DECISIONS):
             is_serving = self.clients.load == "idle" or time.monotonic() - self.clients.served_at_s < RECONNECT_S
             self._find(Finding("diverged" if is_serving else "no-master", seen))
             return
@@ -222,11 +266,13 @@ class Player:
         self._excuse("it needs an operator")
         if status.returncode == 0:
             self._find(Finding("false-ok", f"status says ok, but the search has {seen}"))
+        self.clients.rest()
+        datasets = []
         for host in self.site.hosts:
             with suppress(OSError, NotYet):
-                if not oracle.missing(self.earlier_writes, self._dataset(host)):
-                    return
-        self._find(Finding("erased", "no running server has the writes that all had before the round"))
+                datasets.append(self._dataset(host))
+        writes, stale_reads = (self.clients.writes, self.clients.stale_reads) if self._is_guaranteed() else ((), ())
+        self._find(*oracle.judge_copies(datasets, self.earlier_writes, writes, stale_reads))
 
     def _ask_json(self, *words: str) -> Any:
         return wait_until(

@@ -23,6 +23,9 @@ class Hardware:
         self.volumes: dict[Host, dict[str, Volume]] = {}
         self.replaced: dict[Host, set[str]] = {}
         """The volumes of each host that were replaced in this round."""
+        self.has_lost_power = False
+        """Whether a host has done so in this round, without a shutdown."""
+        self.has_had_io_threads = False
         self._outages, self._stops = Counter[Host](), Counter[tuple[Host, str]]()
         self._fsyncs = {host: SlowFsync(host.machine.directory) for host in hosts}
         self._delays_ms = {host: [ms] for host, ms in zip(hosts, fsync_ms, strict=True)}
@@ -36,6 +39,14 @@ class Hardware:
             self._fsyncs[host].slow_down(*self._delays_ms[host])
             for service in host.services.values():
                 service.environment |= self._fsyncs[host].environment
+
+    def begin_round(self) -> None:
+        self.replaced.clear()
+        self.has_lost_power = False
+
+    def emptied(self, kind: str) -> int:
+        """How many hosts have lost that volume in this round."""
+        return sum(kind in kinds for kinds in self.replaced.values())
 
     def is_on(self, host: Host) -> bool:
         return not self._outages[host]

@@ -116,18 +116,51 @@ def judge(seen: Evidence) -> Iterator[Finding]:
     if confirmed and seen.is_guaranteed:
         yield Finding("lost", f"{_listed(confirmed)} were confirmed, and are lost")
     if seen.stale_reads and seen.is_guaranteed:
-        yield Finding("stale-read", f"reads missed the confirmed writes {sorted({*seen.stale_reads})[:5]}")
-    admissions = [one for one in seen.reports if one["verdict"] != "none"]
-    if lost and not admissions:
-        yield Finding("unreported", f"{_listed(lost)} are lost, and no report says that any may be")
-    elif confirmed and all(one["confirmed"] == "kept" for one in admissions):
-        yield Finding("unreported", f"{_listed(confirmed)} are lost, and the reports say that none was confirmed")
+        yield _stale(seen.stale_reads)
+    for server in {one.server for one in lost}:
+        reports = [one for one in seen.reports if server in (None, one["server"].rpartition(":")[0])]
+        if denial := _denial([one for one in lost if one.server == server], reports):
+            yield Finding("unreported", denial)
     for database in sorted({database for database, _ in seen.data}):
         begun, ended, plain = (_counts(seen.data, database, key) for key in (BEGUN, ENDED, PLAIN))
         if half := sorted(begun.keys() ^ ended.keys()):
             yield Finding("half-applied", f"only a part of the transactions {half[:5]} is in database {database}")
         if twice := sorted({number for one in (begun, ended, plain) for number, count in one.items() if count != "1"}):
             yield Finding("repeated", f"the writes {twice[:5]} were applied more than once")
+
+
+def judge_copies(
+    datasets: Sequence[Dataset], earlier_writes: Sequence[Write], writes: Sequence[Write], stale_reads: Sequence[int]
+) -> Iterator[Finding]:
+    """While the servers wait for an operator, each may have other data. `writes` are those under the guarantee."""
+    if all(missing(earlier_writes, data) for data in datasets):
+        yield Finding("erased", "no running server has the writes that all had before the round")
+    lost = [one for one in writes if one.is_confirmed]
+    for data in datasets:
+        lost = missing(lost, data)
+    if lost:
+        yield Finding("lost", f"{_listed(lost)} were confirmed, and no running server has them")
+    if stale_reads:
+        yield _stale(stale_reads)
+
+
+def _stale(reads: Sequence[int]) -> Finding:
+    return Finding("stale-read", f"reads missed the confirmed writes {sorted({*reads})[:5]}")
+
+
+def _denial(lost: Sequence[Write], reports: Sequence[Mapping[str, Any]]) -> str | None:
+    """How the reports about one server contradict what it has lost."""
+    admissions = [one for one in reports if one["verdict"] != "none"]
+    if not admissions:
+        return f"{_listed(lost)} are lost, and no report about that server says that any may be"
+    if (confirmed := [one for one in lost if one.is_confirmed]) and all(
+        one["confirmed"] == "kept" for one in admissions
+    ):
+        return f"{_listed(confirmed)} are lost, and the reports say that none was confirmed"
+    counts = [one["commands"] if one["exact"] else None for one in admissions]
+    if None not in counts and sum(counts) < len(lost):
+        return f"{_listed(lost)} are lost, and the reports say that exactly {sum(counts)} commands are"
+    return None
 
 
 def has_split_brain(writes: Sequence[Write], lost: Sequence[Write]) -> bool:

@@ -38,8 +38,10 @@ OPERATIONS = {
     "maxmemory": 1,
 }
 """The weight of each kind of step. ``steps.py`` has a function for each."""
-LASTING_S = (60, 150)
-"""A few steps outlast ``failover-timeout``, and the time for which the sentinels wait for a dead host."""
+ABSENCES = ("power-failure", "replace-disks", "partition", "freeze")
+"""The faults that take a host or a process away for as long as they last."""
+LASTING_S = (65, 120)
+"""A few of them outlast ``failover-timeout``, and the time for which the sentinels wait for a dead host."""
 
 
 class Step(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -135,6 +137,8 @@ def _round(rng: Random, weights: dict[str, float], count: int) -> Round:
             step.delay_s, step.aims_at_logger = round(rng.choice((0, rng.uniform(0, 0.15))), 3), rng.random() < 0.5
         else:
             step.delay_s = round(rng.choice((0, 1, 8)) * rng.random(), 3)
+    if rng.random() < 0.1:
+        _confine(rng, steps, count)
     return Round(load=rng.choice(("busy", "busy", "busy", "light", "idle")), steps=steps)
 
 
@@ -144,7 +148,16 @@ def _step(rng: Random, kind: str, count: int) -> Step:
     if 0 not in hosts and rng.random() < 0.3:
         hosts[0] = 0
     seconds = [round(rng.uniform(*rng.choice(((0, 3), (3, 15), (3, 15), (15, 35)))), 2) for _ in hosts]
-    step = Step(kind=kind, hosts=hosts, seconds=seconds, seed=rng.getrandbits(32))
-    if (rare := Random(f"{step.seed}/lasting")).random() < 0.03:
-        step.seconds[0] = round(rare.uniform(*LASTING_S), 2)
-    return step
+    if kind in ABSENCES and rng.random() < 0.04:
+        seconds[0] = round(rng.uniform(*LASTING_S), 2)
+    return Step(kind=kind, hosts=hosts, seconds=seconds, seed=rng.getrandbits(32))
+
+
+def _confine(rng: Random, steps: list[Step], count: int) -> None:
+    """To a minority of the hosts, which the last step takes away for long. The others must go on without them."""
+    minority = rng.choice(([*range(count // 2)], rng.sample(range(count), count // 2)))
+    steps[-1].kind = rng.choice(ABSENCES)
+    for step in steps:
+        step.hosts, step.aims_at_logger = minority[: len(step.hosts)], False
+        step.seconds = step.seconds[: len(step.hosts)]
+    steps[-1].seconds = [round(rng.uniform(*LASTING_S), 2) for _ in steps[-1].hosts]

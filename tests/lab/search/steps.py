@@ -67,10 +67,10 @@ def power_failure(c: Context) -> bool:
 
 
 def replace_disks(c: Context) -> bool:
-    """A power failure that destroys disks, usually those of one host. They are replaced by empty ones."""
+    """A power failure that destroys the disks of some of its hosts. They are replaced by empty ones."""
     _cut_power(c)
     replaced = []
-    for host in c.rng.sample([*c.seconds], c.rng.choice((1, c.rng.randint(1, len(c.seconds))))):
+    for host in c.rng.sample([*c.seconds], c.rng.randint(1, len(c.seconds))):
         kinds = c.rng.choice((["server", "sentinel"],) * 4 + (["server"], ["sentinel"]))
         replaced += [(host, kinds)] * c.hardware.replace_disks(host, kinds)
     c.timeline.note(f"empty disks: {replaced}")
@@ -79,7 +79,15 @@ def replace_disks(c: Context) -> bool:
 
 
 def _cut_power(c: Context) -> None:
-    for name, (kept, lost) in c.hardware.power_off([*c.seconds], c.rng.choice((None, c.rng, c.rng))).items():
+    """Sometimes the disks stall first, so that more is in flight."""
+    c.hardware.has_lost_power = True
+    with ExitStack() as stack:
+        if c.rng.random() < 0.4:
+            for host in c.seconds:
+                stack.enter_context(c.hardware.slow(host, 1000))
+            time.sleep(c.rng.uniform(0.05, 0.5))
+        cuts = c.hardware.power_off([*c.seconds], c.rng.choice((None, c.rng, c.rng)))
+    for name, (kept, lost) in cuts.items():
         how = "torn" if kept and lost else "cut at its last flush" if lost else "whole without a flush"
         c.timeline.note(f"{name} keeps {kept} unflushed bytes, and loses {lost}")
         c.timeline.effects[f"an append-only file is {how}"] += name.endswith(".incr.aof")
@@ -249,7 +257,8 @@ def save(c: Context) -> bool:
 
 def io_threads(c: Context) -> bool:
     """It needs a restart, and stays for the rest of the day."""
-    line = f"io-threads {c.rng.choice((1, 2, 2))}\n"
+    line = f"io-threads {(count := c.rng.choice((1, 2, 2)))}\n"
+    c.hardware.has_had_io_threads |= count > 1
     c.timeline.note(line.strip())
 
     def change(host: Host, _: float) -> bool:

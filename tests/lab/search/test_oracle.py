@@ -13,10 +13,13 @@ from tests.lab.search.oracle import (
     has_split_brain,
     is_field_expiry_fault,
     judge,
+    judge_copies,
 )
 
-ADMITS, DENIES = {"verdict": "unknown", "confirmed": "unknown"}, {"verdict": "none", "confirmed": "kept"}
-ONLY_UNCONFIRMED = {"verdict": "lost", "confirmed": "kept"}
+ADMITS = {"server": "a:6379", "verdict": "unknown", "confirmed": "unknown", "exact": False, "commands": None}
+DENIES = ADMITS | {"verdict": "none", "confirmed": "kept"}
+ONLY_UNCONFIRMED = ADMITS | {"verdict": "lost", "confirmed": "kept"}
+ONLY_ONE = ADMITS | {"verdict": "lost", "exact": True, "commands": 1}
 
 
 def write(number: int, server: str = "a", *, confirmed: bool = True) -> Write:
@@ -40,6 +43,10 @@ def data(begun: str = "1", ended: str | None = None) -> dict:
         (Evidence(data=data(), writes=[write(2, confirmed=False)], reports=[ONLY_UNCONFIRMED]), []),
         (Evidence(data=data(), writes=[write(2, confirmed=False)], reports=[DENIES]), ["unreported"]),
         (Evidence(data=data(), earlier_writes=[write(2)], reports=[ADMITS], is_guaranteed=False), ["erased"]),
+        (Evidence(data=data(), writes=[write(2, "b")], reports=[ADMITS], is_guaranteed=False), ["unreported"]),
+        (Evidence(data=data(), writes=[write(2, None)], reports=[ADMITS], is_guaranteed=False), []),
+        (Evidence(data=data(), writes=[write(2)], reports=[ONLY_ONE], is_guaranteed=False), []),
+        (Evidence(data=data(), writes=[write(2), write(3)], reports=[ONLY_ONE], is_guaranteed=False), ["unreported"]),
         (Evidence(data=data(), stale_reads=[1]), ["stale-read"]),
         (Evidence(data=data("12", "1")), ["half-applied"]),
         (Evidence(data=data("11")), ["repeated"]),
@@ -47,6 +54,14 @@ def data(begun: str = "1", ended: str | None = None) -> dict:
 )
 def test_the_findings_of_a_round(seen: Evidence, kinds: list[str]) -> None:
     assert [one.kind for one in judge(seen)] == kinds
+
+
+@pytest.mark.parametrize(
+    ("copies", "kinds"), [(["1", "2"], []), (["1", "13"], ["lost"]), (["2", ""], ["erased"]), ([], ["erased", "lost"])]
+)
+def test_servers_that_wait_for_an_operator_have_every_write_between_them(copies: list[str], kinds: list[str]) -> None:
+    found = judge_copies([*map(data, copies)], [write(1)], [write(2), write(4, confirmed=False)], [])
+    assert [one.kind for one in found] == kinds
 
 
 def test_servers_differ_by_a_value_an_expiry_time_or_a_key() -> None:

@@ -1,0 +1,50 @@
+"""What a server would have after a restart. A restart shows only the files of the server that is then elected."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import TypeVar
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.generated import Generated, Host
+from tests.lab.harness.machines import SERVER_PORT
+from tests.lab.harness.waiting import check, wait_until
+from tests.lab.search.oracle import Dataset, read_dataset
+from tests.lab.search.schedule import Server
+
+T = TypeVar("T")
+OPTIONS = {"redis-8": ("--vset-force-single-threaded-execution", "yes")}
+"""What ``serve`` sets too, because the server would crash on some files."""
+
+
+def read_files(site: Generated, host: Host, server: Server) -> Dataset:
+    """Load a copy of its append-only files into a server of their own. Raises OSError or NotYet."""
+    with tempfile.TemporaryDirectory(dir=site.outside.directory) as folder:
+        shutil.copytree(host.data / "appendonlydir", Path(folder, "appendonlydir"))
+        words = ("--dir", folder, "--appendonly", "yes", "--appendfsync", "no", "--save", "", *OPTIONS.get(server, ()))
+        with (log := Path(folder, "log")).open("w") as output:
+            process = subprocess.Popen(site.outside.command(site.programs.server, *words), stdout=output, stderr=output)
+
+        try:
+            wait_until(lambda: process.poll() is not None or _ask(site, _ping), f"the files of {host} have loaded")
+            check(process.poll() is None, f"the files of {host} do not load: {log.read_text()[-400:]}")
+            return _ask(site, read_dataset)
+        finally:
+            process.kill()
+            process.wait()
+
+
+def _ping(conn: Conn) -> bool:
+    return conn.ask("PING") == "PONG"
+
+
+def _ask(site: Generated, talk: Callable[[Conn], T]) -> T:
+    with site.outside.inside():
+        conn = Conn(SERVER_PORT, timeout_s=30)
+    with closing(conn):
+        return talk(conn)
