@@ -64,7 +64,7 @@ class Availability:
             elif (why := self._exemption(name, working)) is not None:
                 abstain(35, why)
             elif not (deciding := self._deciding(name, working)):
-                abstain(35, "too few working sentinels reach each other and a usable server")
+                abstain(35, self._why_undecided(name, working))
             elif (why := durable.why_no_failover(self.cluster, name, deciding)) is not None:
                 abstain(35, why)
             elif not self._has_master(name, deciding):
@@ -134,6 +134,12 @@ class Availability:
         found = max(reaching, key=len, default=[])
         enough = all(len(found) >= one.engine.state.masters[name].votes_needed for one in found)
         return found if enough else []
+
+    def _why_undecided(self, name: str, working: list[SimSentinel]) -> str:
+        friends = self._friends(name, [*working])
+        if friends and all(len(friends) >= one.engine.state.masters[name].votes_needed for one in friends):
+            return "enough sentinels work, but they reach no usable server"
+        return "too few working sentinels reach each other"
 
     def _friends(self, name: str, found: list[SimSentinel]) -> list[SimSentinel]:
         """Those of `found` that all know and reach each other."""

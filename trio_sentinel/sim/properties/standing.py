@@ -5,7 +5,7 @@ It is read from the orders that a sentinel has taken, and not from the rules tha
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
@@ -17,6 +17,10 @@ from trio_sentinel.sim.properties.broken import require
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.cluster import Cluster
     from trio_sentinel.sim.fast.sentinel import SimSentinel
+
+
+COUNTED_MS: Final = 3000
+"""By then the sentinels have read the position of a restarted server."""
 
 
 class Orders:
@@ -71,7 +75,7 @@ class Orders:
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
         """Whether durable mode has no other replica with the whole stream that it could promote. No sentinel can know
         whether the missing end of a stream has writes, or only markers and PINGs. Nor can it know at once that a
-        restarted server, which has no stream, has all that a running one has."""
+        server which has only just restarted has all that a running one has."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
         if chosen is None or not cluster.extras.confirmations(name):
@@ -82,7 +86,7 @@ class Orders:
             and (one.runs and one.obeys and one.priority != 0 and one.data.contains(chosen.data))
             and one.data.markers >= chosen.data.markers
             and (one.replid != chosen.replid or one.stream.offset >= chosen.stream.offset)
-            and (one.stream.offset > 0 or chosen.stream.offset == 0)
+            and (one.life == 1 or cluster.world.now_ms - one.started_at_ms > COUNTED_MS)
             and cluster.network.is_clear(leader.address.host, one.address.host)
             and not is_drained(state, one.address, leader.clock_ms())
             for one in others
