@@ -49,7 +49,7 @@ groups:
       - alert: DurableModeAtRisk
         expr: >
           max by (master_name, address, code)
-          (trio_sentinel_member_problem{code=~"relay-suspect|no-spare-replica|no-fence|not-durable|not-flushing"}
+          (trio_sentinel_member_problem{code=~"relay-suspect|no-new-connections|no-spare-replica|no-fence|not-durable|not-flushing"}
           or trio_sentinel_member_problem{role="replica", code="relay-unusable"})
           * on (master_name) group_left min by (master_name) (trio_sentinel_durable_replicas)
         for: 5m

@@ -30,6 +30,17 @@ def test_it_becomes_the_replica_of_the_other_server(silently: bool) -> None:
     assert [one.address for one in happened(made, e.ReplicaSelected)] == [firewalled.address, other.address]
 
 
+def test_a_leader_that_has_noticed_it_promotes_the_other_server() -> None:
+    made = deployment()
+    old, firewalled, other = servers(made)
+    firewalled.priority = 1
+    made.cluster.network.block_new_connections(firewalled.address.host, made.cluster.sentinels)
+    made.advance(60)
+    made.kill(old.address, power=True)
+    made.advance_until(lambda: other.accepts_writes, 30)
+    assert [one.address for one in happened(made, e.ReplicaSelected)] == [other.address]
+
+
 def test_it_stays_if_it_may_have_the_only_copy_of_a_confirmed_write() -> None:
     made = deployment()
     old, firewalled, lagging = servers(made)

@@ -82,7 +82,7 @@ class ProbeRelay(Struct, frozen=True):
 
 
 class ReadUsers(Struct, frozen=True):
-    """Send ACL LIST on a separate connection; answered by UsersHeard."""
+    """Send ACL LIST on a separate connection; answered by ConnectionTried, and usually by UsersHeard."""
 
     audible: ClassVar[bool] = False
     link: ServerLink

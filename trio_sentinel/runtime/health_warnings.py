@@ -36,6 +36,7 @@ TOLD: Final = frozenset(
         Code.MAXCLIENTS,
         Code.RELAY_UNUSABLE,
         Code.RELAY_SUSPECT,
+        Code.NO_NEW_CONNECTIONS,
         Code.LINK_DOWN,
         Code.LINK_SILENT,
         Code.CUT_OFF,

@@ -345,6 +345,18 @@ def one_sentinel_cannot_use_the_relay():
 
 
 @situation(
+    Code.NO_NEW_CONNECTIONS,
+    "master: It answers over an open connection, but this sentinel cannot open a new one, so clients and replicas may "
+    "fail to connect too",
+)
+def a_firewall_spares_only_open_connections():
+    made = deployment()
+    made.cluster.network.block_new_connections(servers(made)[0].address.host, made.cluster.sentinels)
+    made.advance(45)
+    return made, "s2"
+
+
+@situation(
     Code.DATA_CONFLICT,
     "master: 192.0.2.3:6379 is not attached, because that would erase its data, and the master's data belongs to "
     "another deployment",

@@ -11,7 +11,7 @@ from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers import identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts, flushing
-from trio_sentinel.model.servers.durable import choice, fence, membership
+from trio_sentinel.model.servers.durable import choice, fence, lockout, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
@@ -60,8 +60,9 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
             yield because(Code.NOT_WRITABLE, needed=replicas, count=count)
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
-    if not master.s_down and (relay := relays.problem(s, master, master.current_address)) is not None:
-        yield relay
+    if not master.s_down:
+        yield from filter(None, [relays.problem(s, master, master.current_address)])
+        yield from lockout.problems(s, master, master.address)
     yield from _of_fence(s, master)
     if error := at_master.durability.marker_error:
         user = master.settings.auth_user or "default"

@@ -522,6 +522,10 @@ class Code(enum.Enum):
     RELAY_SUSPECT = ("relay-suspect",
         "The relay is suspect: {count} of {voters} sentinels cannot use {relay}, which is below the quorum",
         "Check the log of serve on {host}, and that every sentinel can connect to its port {port}")
+    NO_NEW_CONNECTIONS = ("no-new-connections",
+        "It answers over an open connection, but this sentinel cannot open a new one, so clients and replicas may fail "
+        "to connect too",
+        "Check the firewall and the connection table of {host} for port {port}, and the server's TLS certificate")
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
         "Start or reconnect a replica")

@@ -9,7 +9,7 @@ import trio
 from msgspec.structs import replace
 
 from trio_sentinel.interfaces import Model
-from trio_sentinel.model.inputs import UsersHeard
+from trio_sentinel.model.inputs import ConnectionTried, UsersHeard
 from trio_sentinel.model.values import ServerLink
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError, deadline_s
 from trio_sentinel.wire.replies import LINK, ErrorReply
@@ -19,13 +19,15 @@ LIMITS: Final = replace(LINK, elements=MAX_USERS)
 
 
 async def list_users(model: Model, link: ServerLink, server: Conversation) -> None:
-    """Report UsersHeard to the model, or nothing if the server neither lists its users nor denies that."""
+    """Report ConnectionTried to the model. UsersHeard follows if the server lists its users, or denies that."""
+    reply = None
     with trio.move_on_after(deadline_s(model, link)), suppress(ConversationError):
         async with server:
             server.accept(LIMITS)
             await server.send(("ACL", "LIST"))
             reply = await server.reply()
-        if isinstance(reply, list):
-            model.hear(UsersHeard(link, read_users(line for line in reply if isinstance(line, bytes))))
-        elif isinstance(reply, ErrorReply) and reply.text.startswith(b"NOPERM"):
-            model.hear(UsersHeard(link, None))
+    model.hear(ConnectionTried(link, server.has_connected))
+    if isinstance(reply, list):
+        model.hear(UsersHeard(link, read_users(line for line in reply if isinstance(line, bytes))))
+    elif isinstance(reply, ErrorReply) and reply.text.startswith(b"NOPERM"):
+        model.hear(UsersHeard(link, None))

@@ -606,6 +606,13 @@ class SimSentinel:
             delay_ms = FAILING_MS if answer in (RelayAnswer.SILENT, RelayAnswer.UNREACHABLE) else 0
             self.world.after(delay_ms, self.hear, connection, i.RelayProbed(effect.link, answer))
 
+    def _try_connection(self, effect: fx.ReadUsers) -> None:
+        """The servers have no users, and a success is news only after a failure."""
+        connection, observed = self.commands.get(effect.link), self.engine.observations.servers[effect.link]
+        opens = self.network.opens(self.address.host, effect.link.address.host)
+        if connection is not None and (not opens or observed.durability.failed_connections):
+            self.world.after(0, self.hear, connection, i.ConnectionTried(effect.link, opens))
+
     def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
@@ -758,7 +765,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.SendPing: SimSentinel._send,
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
-    fx.ReadUsers: SimSentinel._ignore,
+    fx.ReadUsers: SimSentinel._try_connection,
     fx.ProbeRelay: SimSentinel._probe_relay,
     fx.ProbeHost: SimSentinel._probe_host,
     fx.CheckPermissions: SimSentinel._try_orders,

@@ -395,6 +395,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.LoginTried: StockEngine._unheard,
     i.OrdersTried: StockEngine._unheard,
     i.RelayProbed: StockEngine._unheard,
+    i.ConnectionTried: StockEngine._unheard,
     i.UsersHeard: StockEngine._unheard,
     i.PingAnswered: replies.ping_answered,
     i.InfoHeard: replies.info_heard,

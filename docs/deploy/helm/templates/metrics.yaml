@@ -75,7 +75,7 @@ spec:
             summary: Clients cannot use the relay of {{ $release }}, and no replica has taken over
             description: "Run: {{ $run }} status"
         - alert: DurableModeAtRisk
-          expr: max by (namespace, service, address, code) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code=~"relay-unusable|relay-suspect|no-spare-replica|no-fence|not-durable|not-flushing"})
+          expr: max by (namespace, service, address, code) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code=~"relay-unusable|relay-suspect|no-new-connections|no-spare-replica|no-fence|not-durable|not-flushing"})
           for: 5m
           labels: {severity: warning}
           annotations:

@@ -1,12 +1,17 @@
-"""Tests whether a durable master still accepts connections when its replicas fail to connect.
+"""Tests whether servers still accept new connections.
 
-A firewall, or a full connection table, spares the connections that are open. Over those the master looks healthy, while
-the fence refuses every write. So the sentinel reconnects, and the usual rules mark the master as down if that fails.
+A firewall, or a full connection table, spares the connections that are open. Over those a server looks healthy, but as
+a durable master it gets no replica, and its fence refuses every write. The connection that reads a server's users shows
+that in advance. If the master's replicas already fail to connect, the sentinel reconnects, and the usual rules mark the
+master as down if that fails.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 from trio_sentinel.model.effects import Effect
+from trio_sentinel.model.inputs import ConnectionTried
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe import links
 from trio_sentinel.model.servers.comparison.replicas import profile_of
@@ -14,6 +19,19 @@ from trio_sentinel.model.servers.durable import choice, lockout
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+
+RETRY_MS: Final = 2000
+
+
+def tried(s: Situation, heard: ConnectionTried) -> None:
+    """A failure is checked again with the next INFO, because one can be a lost packet."""
+    if (observed := s.observations.servers.get(heard.link)) is None:
+        return
+    known = observed.durability
+    if heard.has_connected:
+        known.failed_connections = 0
+    elif observed.command.open:
+        known.failed_connections, observed.users_due_ms = known.failed_connections + 1, s.now_ms + RETRY_MS
 
 
 def reconnect(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:

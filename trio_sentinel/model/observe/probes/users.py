@@ -22,7 +22,7 @@ DENIED_PERIOD_MS: Final = 600_000
 
 def ask(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Read the users of a server whose time has come, unless there is something more urgent to do."""
-    if not (observed.info_text and 0 < len(master.replicas) <= MAX_WITH_USERS and identity.is_ours(observed)):
+    if not (observed.identified and 0 < len(master.replicas) <= MAX_WITH_USERS and identity.is_ours(observed)):
         return
     if s.is_overloaded or pace.is_urgent(master):
         return

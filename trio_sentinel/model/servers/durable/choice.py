@@ -156,6 +156,7 @@ def _best(s: Situation, master: Master, detached: Collection[Address], complete:
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
     ranked = [*filter(None, [ranking.best]), *ranking.behind]
     ranked.sort(key=lambda one: lockout.is_reached_only_locally(s, master, s.server(master, one)))
+    ranked.sort(key=lambda one: lockout.is_shut(s.server(master, one)))
     ranked += [one for one in drained if _is_eligible(s, master, one)]
     ranked.sort(key=lambda one: flushing.may_lack_file(s.server(master, one)))
     ranked.sort(key=lambda one: lockout.has_locked_out(s, s.server(master, one)))
