@@ -126,7 +126,7 @@ async def test_a_record_that_could_not_be_saved_is_saved_later(site: Site, nurse
 
 
 @pytest.mark.parametrize("later", [LATER, Provenance(1)], ids=["longer", "shorter"])
-async def test_a_full_disk_does_not_keep_the_record_from_changing(site: Site, later: Provenance) -> None:
+async def test_a_full_disk_does_not_keep_the_record_from_changing(site: Site, later, autojump_clock) -> None:
     (site.folder / "a.aof.provenance.tmp").symlink_to("/dev/full")
     control_files.save_provenance(site.conf, later)
     assert site.stored == later
