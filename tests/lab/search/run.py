@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import itertools
+import random
 import shutil
 import signal
 import subprocess
@@ -38,7 +39,7 @@ CANNOT_RUN = 77
 def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
     add("--minutes", type=float, default=10, help="begin no day after this time (default: %(default)s)")
-    add("--seed", type=int, default=int(time.time()) * 1000, help="of the first day (default: a new one)")
+    add("--seed", type=int, default=random.randrange(10**7) * 1000, help="of the first day (default: a new one)")
     add("--days", type=_positive, help="play so many seeds, or each schedule so often, however long that takes")
     add("--rounds", type=_positive, default=6, help="in a day; each takes about 40 s (default: %(default)s)")
     add("--jobs", type=_positive, default=2, help="days at a time; a core is enough for two (default: %(default)s)")

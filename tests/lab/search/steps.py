@@ -67,10 +67,10 @@ def power_failure(c: Context) -> bool:
 
 
 def replace_disks(c: Context) -> bool:
-    """A power failure that destroys the disks of some of its hosts. They are replaced by empty ones."""
+    """A power failure that destroys disks, usually those of one host. They are replaced by empty ones."""
     _cut_power(c)
     replaced = []
-    for host in c.rng.sample([*c.seconds], c.rng.randint(1, len(c.seconds))):
+    for host in c.rng.sample([*c.seconds], c.rng.choice((1, c.rng.randint(1, len(c.seconds))))):
         kinds = c.rng.choice((["server", "sentinel"],) * 4 + (["server"], ["sentinel"]))
         replaced += [(host, kinds)] * c.hardware.replace_disks(host, kinds)
     c.timeline.note(f"empty disks: {replaced}")
@@ -79,12 +79,16 @@ def replace_disks(c: Context) -> bool:
 
 
 def _cut_power(c: Context) -> None:
-    """Sometimes the disks stall first, so that more is in flight."""
+    """Often the hosts' disks or their links to the others fail a moment earlier, so that more is in flight."""
     c.hardware.has_lost_power = True
     with ExitStack() as stack:
-        if c.rng.random() < 0.4:
+        if (first := c.rng.choice((None, "disks", "links"))) == "disks":
             for host in c.seconds:
                 stack.enter_context(c.hardware.slow(host, 1000))
+        elif first == "links":
+            stack.enter_context(dropping([f"ip saddr {_addresses(*c.seconds)} ip daddr {_addresses(*c.site.hosts)}"]))
+        if first is not None:
+            c.timeline.note(f"the {first} fail first")
             time.sleep(c.rng.uniform(0.05, 0.5))
         cuts = c.hardware.power_off([*c.seconds], c.rng.choice((None, c.rng, c.rng)))
     for name, (kept, lost) in cuts.items():
