@@ -6,6 +6,8 @@ import pytest
 
 from tests.sim.test_durable import assert_recovers, deployment, happened, master, servers
 from trio_sentinel.model import events as e
+from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.situation import Situation
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.server import FakeServer
 
@@ -30,12 +32,17 @@ def test_it_becomes_the_replica_of_the_other_server(silently: bool) -> None:
     assert [one.address for one in happened(made, e.ReplicaSelected)] == [firewalled.address, other.address]
 
 
-def test_a_leader_that_has_noticed_it_promotes_the_other_server() -> None:
+def test_one_sentinel_that_has_noticed_it_keeps_any_leader_from_promoting_it() -> None:
     made = deployment()
     old, firewalled, other = servers(made)
     firewalled.priority = 1
-    made.cluster.network.block_new_connections(firewalled.address.host, made.cluster.sentinels)
+    witness, *others = made.cluster.sentinels.values()
+    made.cluster.network.block_new_connections(firewalled.address.host, [witness.address.host])
     made.advance(60)
+    for one in others:
+        state = one.engine.state
+        situation = Situation(state, one.engine.observations, one.clock_ms())
+        assert rank(situation, state.masters[made.name]).best == other.address
     made.kill(old.address, power=True)
     made.advance_until(lambda: other.accepts_writes, 30)
     assert [one.address for one in happened(made, e.ReplicaSelected)] == [other.address]

@@ -346,8 +346,7 @@ def one_sentinel_cannot_use_the_relay():
 
 @situation(
     Code.NO_NEW_CONNECTIONS,
-    "master: It answers over an open connection, but this sentinel cannot open a new one, so clients and replicas may "
-    "fail to connect too",
+    "master: It accepts no new connections from some sentinels, so clients and replicas may fail to connect too",
 )
 def a_firewall_spares_only_open_connections():
     made = deployment()

@@ -21,12 +21,12 @@ from trio_sentinel.model.reasons.reason import (
     with_error,
 )
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers import overwrites, relays
+from trio_sentinel.model.servers import overwrites, relays, shut_servers
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.data.ranking import UNPLACED, Ranking
-from trio_sentinel.model.servers.durable import detach_address, lockout
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -108,7 +108,7 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
         *(_with_cause(s, master, one, differences) for one in _of_replication(s, master, replica)),
         *_of_data(s, master, replica),
         *filter(None, [None if replica.s_down else relays.problem(s, master, address)]),
-        *(() if replica.s_down else lockout.problems(s, master, address)),
+        *(() if replica.s_down else shut_servers.problems(s, master, address)),
     )
     refused = ranking.refused.get(address)
     if refused is not None:

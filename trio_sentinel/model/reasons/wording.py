@@ -523,9 +523,10 @@ class Code(enum.Enum):
         "The relay is suspect: {count} of {voters} sentinels cannot use {relay}, which is below the quorum",
         "Check the log of serve on {host}, and that every sentinel can connect to its port {port}")
     NO_NEW_CONNECTIONS = ("no-new-connections",
-        "It answers over an open connection, but this sentinel cannot open a new one, so clients and replicas may fail "
-        "to connect too",
+        "It accepts no new connections from some sentinels, so clients and replicas may fail to connect too",
         "Check the firewall and the connection table of {host} for port {port}, and the server's TLS certificate")
+    SHUT_CHOICE = ("no-new-connections/rank",
+        "The chosen one accepts new connections", "Fix the problem that is listed for it")
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
         "Start or reconnect a replica")

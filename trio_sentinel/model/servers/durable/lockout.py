@@ -6,11 +6,9 @@ confirmed write. That is so if it has had no replica since its promotion (``stre
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -18,21 +16,9 @@ from trio_sentinel.model.values import Address
 
 CONNECTING_MS: Final = 3000
 """A replica tries to connect once a second, so it has failed only after this time."""
-MOST_FAILURES: Final = 2
 REMEMBERED_MS: Final = 300_000
 """Such a server is the last choice for this long. If the replicas are at fault, as with a wrong ``masterauth``, every
 master looks like that, and failovers must not follow each other without a pause."""
-
-
-def is_shut(observed: ServerObservation) -> bool:
-    """Whether this sentinel cannot open new connections to a server that still answers it."""
-    return observed.durability.failed_connections >= MOST_FAILURES and observed.command.open
-
-
-def problems(s: Situation, master: Master, address: Address) -> Iterator[Reason]:
-    """The warning about such a server."""
-    if s.confirmations(master) and is_shut(s.server(master, address)):
-        yield because(Code.NO_NEW_CONNECTIONS, host=s.state.named_host(address.host), port=address.port)
 
 
 def fails_to_connect(s: Situation, master: Master, replica: ServerObservation, to: Address) -> bool:
