@@ -6,8 +6,8 @@ import pytest
 
 from tests.sim.test_durable import assert_recovers, deployment, happened, master, servers
 from trio_sentinel.model import events as e
+from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data.ranking import rank
-from trio_sentinel.model.situation import Situation
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.server import FakeServer
 
@@ -41,7 +41,7 @@ def test_one_sentinel_that_has_noticed_it_keeps_any_leader_from_promoting_it() -
     made.advance(60)
     for one in others:
         state = one.engine.state
-        situation = Situation(state, one.engine.observations, one.clock_ms())
+        situation = situation_at(state, one.engine.observations, one.clock_ms())
         assert rank(situation, state.masters[made.name]).best == other.address
     made.kill(old.address, power=True)
     made.advance_until(lambda: other.accepts_writes, 30)
