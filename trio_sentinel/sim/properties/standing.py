@@ -74,7 +74,7 @@ class Orders:
 
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
         """Whether durable mode has no other replica with the whole stream that it could promote. No sentinel can know
-        whether the missing end of a stream has writes, or only markers and PINGs. Nor can it know at once that a
+        whether the missing end of a stream has writes, or only markers and PINGs. Nor can it know yet that a
         server which has only just restarted has all that a running one has."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
