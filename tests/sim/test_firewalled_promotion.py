@@ -14,7 +14,7 @@ from trio_sentinel.sim.fast.server import FakeServer
 pytestmark = pytest.mark.slow
 
 
-def shut(made: Deployment, server: FakeServer, *, silently: bool = False) -> None:
+def block(made: Deployment, server: FakeServer, *, silently: bool = False) -> None:
     sources = [one.address.host for one in servers(made)]
     made.cluster.network.block_new_connections(server.address.host, sources, silently=silently)
 
@@ -25,7 +25,7 @@ def test_it_becomes_the_replica_of_the_other_server(silently: bool) -> None:
     old, firewalled, other = servers(made)
     firewalled.priority = 1
     made.advance(11.05)
-    shut(made, firewalled, silently=silently)
+    block(made, firewalled, silently=silently)
     made.kill(old.address, power=True)
     made.advance_until(lambda: other.accepts_writes, 30)
     assert_recovers(made)
@@ -53,7 +53,7 @@ def test_it_stays_if_it_may_have_the_only_copy_of_a_confirmed_write() -> None:
     old, firewalled, lagging = servers(made)
     made.cluster.cut.add((old.address.host, lagging.address.host))
     made.advance(1)
-    shut(made, firewalled)
+    block(made, firewalled)
     made.kill(old.address, power=True)
     made.advance(40)
     assert master(made) is firewalled
@@ -66,7 +66,7 @@ def test_two_such_servers_do_not_take_turns() -> None:
     old, *others = servers(made)
     made.advance(0.05)
     for one in others:
-        shut(made, one)
+        block(made, one)
     made.kill(old.address, power=True)
     made.advance(90)
     assert len(happened(made, e.ReplicaSelected | e.MasterReinstated)) == 2

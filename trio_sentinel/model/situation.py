@@ -3,6 +3,7 @@ engine and the probes also use it to record timers that were brought forward."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, Protocol
 
 from msgspec import Struct, field
@@ -20,7 +21,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.state import Master, Replica, SendingPromotion, SentinelState, WaitingForPromotion
 from trio_sentinel.model.structs import often_set
-from trio_sentinel.model.values import Address, Hello, Millis, Role, RunId, ServerLink
+from trio_sentinel.model.values import Address, Hello, Members, Millis, Role, RunId, ServerLink
 
 STILL_REPLICA_MS = 2000
 """A candidate whose last INFO is older than this may have been promoted since."""
@@ -171,6 +172,14 @@ class Situation(Struct, eq=False):
     def opinion(self, master: Master, run_id: RunId) -> Opinion:
         """What a peer last said about `master`."""
         return self.observations.opinions[master.name, run_id]
+
+    def peers_listing(
+        self, master: Master, address: Address, among: Callable[[Members], tuple[Address, ...]]
+    ) -> list[RunId]:
+        """The peers that are up, and have the server in that list of their last report."""
+        up = ((one, self.opinion(master, one).members) for one, peer in master.peers.items() if not peer.s_down)
+        same = self.state.same_address
+        return [one for one, report in up if report and any(same(listed, address) for listed in among(report))]
 
     def peer(self, run_id: RunId) -> PeerObservation:
         """What is observed of another sentinel process."""

@@ -251,7 +251,7 @@ class Members(Struct, frozen=True):
     """The epoch of the sender's last vote."""
     voters: int = 0
     """How many sentinels the sender knows, including itself."""
-    shut: tuple[Address, ...] = ()
+    unconnectable: tuple[Address, ...] = ()
     """Those of `servers` to which the sender could not open new connections, although they answered it."""
 
 

@@ -33,10 +33,10 @@ class _Message(msgspec.Struct, omit_defaults=True):
     votes: tuple[int, tuple[RunId, ...]] | None = None
     leader_epoch: int = 0
     voters: int = 0
-    shut: list[_Server] = []
+    unconnectable: list[_Server] = []
 
 
-_LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays", "shut")
+_LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays", "unconnectable")
 _PLAIN: Final = ("newest_replid", "votes", "leader_epoch", "voters")
 
 

@@ -8,7 +8,7 @@ from typing import Literal, TypeAlias
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
-from trio_sentinel.model.servers import identity, relays, shut_servers
+from trio_sentinel.model.servers import connectivity, identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts, flushing
 from trio_sentinel.model.servers.durable import choice, fence, membership
@@ -62,7 +62,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
     if not master.s_down:
         yield from filter(None, [relays.problem(s, master, master.current_address)])
-        yield from shut_servers.problems(s, master, master.address)
+        yield from connectivity.problems(s, master, master.address)
     yield from _of_fence(s, master)
     if error := at_master.durability.marker_error:
         user = master.settings.auth_user or "default"

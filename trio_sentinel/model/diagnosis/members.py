@@ -21,7 +21,7 @@ from trio_sentinel.model.reasons.reason import (
     with_error,
 )
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers import overwrites, relays, shut_servers
+from trio_sentinel.model.servers import connectivity, overwrites, relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data import positions
@@ -108,7 +108,7 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
         *(_with_cause(s, master, one, differences) for one in _of_replication(s, master, replica)),
         *_of_data(s, master, replica),
         *filter(None, [None if replica.s_down else relays.problem(s, master, address)]),
-        *(() if replica.s_down else shut_servers.problems(s, master, address)),
+        *(() if replica.s_down else connectivity.problems(s, master, address)),
     )
     refused = ranking.refused.get(address)
     if refused is not None:

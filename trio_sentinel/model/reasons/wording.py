@@ -525,8 +525,8 @@ class Code(enum.Enum):
     NO_NEW_CONNECTIONS = ("no-new-connections",
         "It accepts no new connections from some sentinels, so clients and replicas may fail to connect too",
         "Check the firewall and the connection table of {host} for port {port}, and the server's TLS certificate")
-    SHUT_CHOICE = ("no-new-connections/rank",
-        "The chosen one accepts new connections", "Fix the problem that is listed for it")
+    UNCONNECTABLE_CHOICE = ("no-new-connections/rank",
+        "It accepts no new connections from some sentinels", "Fix the problem that is listed for it")
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
         "Start or reconnect a replica")

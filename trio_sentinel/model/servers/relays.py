@@ -7,14 +7,13 @@ even if its port is closed to all others.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Members, Millis, RelayAnswer, RunId
+from trio_sentinel.model.values import Address, Millis, RelayAnswer, RunId
 
 FAILING_MS: Final = 2000
 """A relay fails once it has given no good answer for this long. One probe may take as long."""
@@ -47,15 +46,8 @@ def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
     """The sentinels that are up, and whose probes a server's relay fails."""
     if (relay := s.server(master, address).relay) is None:
         return []
-    found = _peers_naming(s, master, address, lambda told: told.bad_relays)
+    found = s.peers_listing(master, address, lambda told: told.bad_relays)
     return [s.state.my_id, *found] if relay.is_failing else found
-
-
-def _peers_naming(
-    s: Situation, master: Master, address: Address, among: Callable[[Members], tuple[Address, ...]]
-) -> list[RunId]:
-    up = ((run_id, s.opinion(master, run_id).members) for run_id, peer in master.peers.items() if not peer.s_down)
-    return [run_id for run_id, told in up if told and any(s.state.same_address(one, address) for one in among(told))]
 
 
 def is_unusable(s: Situation, master: Master, address: Address) -> bool:
@@ -71,7 +63,7 @@ def usable_at_ms(s: Situation, master: Master, address: Address) -> Millis:
     relay = s.server(master, address).relay
     if relay is None or relay.answer is not RelayAnswer.USABLE or is_unusable(s, master, address):
         return NEVER_MS
-    if 1 + len(_peers_naming(s, master, address, lambda told: told.good_relays)) < master.settings.quorum:
+    if 1 + len(s.peers_listing(master, address, lambda told: told.good_relays)) < master.settings.quorum:
         return NEVER_MS  # a peer that is down, or has just started, reports no fault either
     return relay.since_ms + min(FAILING_MS << 2 * relay.relapses, LONGEST_TRIAL_MS)
 

@@ -10,7 +10,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, SendMembers
 from trio_sentinel.model.observations import Opinion, PeerObservation
 from trio_sentinel.model.peers import trust
-from trio_sentinel.model.servers import relays, shut_servers
+from trio_sentinel.model.servers import connectivity, relays
 from trio_sentinel.model.servers.durable import fence, holders, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -41,7 +41,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
         membership.open_votes(s, master),
         master.leader_epoch,
         master.voters,
-        shut_servers.found(s, master),
+        connectivity.unconnectable(s, master),
     )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)

@@ -19,7 +19,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, with_error
 from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.records.override_kinds import Drain
-from trio_sentinel.model.servers import identity, overrides, relays, role_changes, shut_servers, zones
+from trio_sentinel.model.servers import connectivity, identity, overrides, relays, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
 from trio_sentinel.model.servers.data import evidence, flushing, positions, power_failures
@@ -82,7 +82,7 @@ class Rank(NamedTuple):
     """It has not answered INFO since the master went down, so it may hang."""
     unsafe: bool
     """It differs from the master in a way that would lose data."""
-    shut: bool
+    unconnectable: bool
     """It accepts no new connections."""
     bad_relay: int
     """How many sentinels cannot use its relay."""
@@ -314,7 +314,9 @@ def rank(
         ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most, moved)) for one, key in ranks.items()}
     best, *others = sorted(ranks, key=lambda one: (ranks[one], one))
     behind = {one: _why_behind(s, master, timeline, (one, ranks[one]), (best, ranks[best])) for one in others}
-    fit = [one for one in others if not ((its := ranks[one]).failures or its.unsafe or its.shut or its.bad_relay)]
+    fit = [
+        one for one in others if not ((its := ranks[one]).failures or its.unsafe or its.unconnectable or its.bad_relay)
+    ]
     better = [one for one in fit if ranks[one].priority < ranks[best].priority]
     return Ranking(best, refused, behind, min(better, key=lambda one: ranks[one].priority, default=None))
 
@@ -342,7 +344,7 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         failures=failures,
         silent=master.s_down and (observed.info_at_ms or 0) < (master.s_down_since_ms or 0),
         unsafe=bool(comparison.risks(s, master, replica.address)),
-        shut=shut_servers.is_shut(s, master, replica.address),
+        unconnectable=connectivity.is_unconnectable(s, master, replica.address),
         bad_relay=len(relays.reporters(s, master, replica.address)),
         priority=observed.priority,
         strands=0,
@@ -440,8 +442,8 @@ def _why_behind(
             return because(Code.NO_INFO_SINCE_DOWN)
         case "unsafe":
             return because(Code.UNSAFE_CHOICE)
-        case "shut":
-            return because(Code.SHUT_CHOICE)
+        case "unconnectable":
+            return because(Code.UNCONNECTABLE_CHOICE)
         case "bad_relay":
             return because(Code.RELAY_CHOICE)
         case "strands":

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, size
 from trio_sentinel.model.reasons.wording import Phrase
-from trio_sentinel.model.servers import host_silence, identity, shut_servers, zones
+from trio_sentinel.model.servers import connectivity, host_silence, identity, zones
 from trio_sentinel.model.servers.data import flushing, positions, restarts
 from trio_sentinel.model.servers.data.ranking import Ranking, rank
 from trio_sentinel.model.servers.durable import (
@@ -156,7 +156,7 @@ def _best(s: Situation, master: Master, detached: Collection[Address], complete:
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
     ranked = [*filter(None, [ranking.best]), *ranking.behind]
     ranked.sort(key=lambda one: lockout.is_reached_only_locally(s, master, s.server(master, one)))
-    ranked.sort(key=lambda one: shut_servers.is_shut(s, master, one))
+    ranked.sort(key=lambda one: connectivity.is_unconnectable(s, master, one))
     ranked += [one for one in drained if _is_eligible(s, master, one)]
     ranked.sort(key=lambda one: flushing.may_lack_file(s.server(master, one)))
     ranked.sort(key=lambda one: lockout.has_locked_out(s, s.server(master, one)))

@@ -17,22 +17,21 @@ from trio_sentinel.model.values import Address
 MOST_FAILURES: Final = 2
 
 
-def found(s: Situation, master: Master) -> tuple[Address, ...]:
-    """By this sentinel. That outlasts the open connection, which an election closes."""
+def unconnectable(s: Situation, master: Master) -> tuple[Address, ...]:
+    """The servers that this sentinel has found so. That outlasts the open connection, which an election closes."""
     servers = s.observations.masters[master.name].servers.values()
     return tuple([one.address for one in servers if one.durability.failed_connections >= MOST_FAILURES])
 
 
-def is_shut(s: Situation, master: Master, address: Address) -> bool:
+def is_unconnectable(s: Situation, master: Master, address: Address) -> bool:
     """Whether any sentinel that is up has found that, in durable mode."""
     if not s.confirmations(master):
         return False
-    reports = (s.opinion(master, run_id).members for run_id, peer in master.peers.items() if not peer.s_down)
-    told = (one for members in reports if members is not None for one in members.shut)
-    return any(s.state.same_address(one, address) for one in (*found(s, master), *told))
+    is_found_here = any(s.state.same_address(one, address) for one in unconnectable(s, master))
+    return is_found_here or bool(s.peers_listing(master, address, lambda report: report.unconnectable))
 
 
 def problems(s: Situation, master: Master, address: Address) -> Iterator[Reason]:
     """The warning about such a server."""
-    if s.server(master, address).command.open and is_shut(s, master, address):
+    if s.server(master, address).command.open and is_unconnectable(s, master, address):
         yield because(Code.NO_NEW_CONNECTIONS, host=s.state.named_host(address.host), port=address.port)
