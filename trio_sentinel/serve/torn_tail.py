@@ -5,6 +5,9 @@ next EXEC completes that half transaction in the file, and the following start a
 
 The files are parsed from their first byte, because a client's value can look like any command. Only what reaches the
 end of the file unfinished is removed, which no server could apply. The server itself refuses other damage.
+
+One kind of damage is the server's own. After a short write on a full disk, it truncates the file but keeps its position
+in it. Its next write so leaves a hole of zeros between two transactions, and nothing is missing. Those become comments.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ import shutil
 import time
 from collections.abc import Callable
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from tempfile import mkstemp
 from typing import BinaryIO, Final, NamedTuple
@@ -32,6 +36,8 @@ from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.replication_stream import Words
 
 WINDOW_BYTES: Final = 64 * 1024
+COMMENT_BYTES: Final = 128
+"""It divides a sector, so a power failure leaves whole lines."""
 
 
 class Scan(NamedTuple):
@@ -45,6 +51,8 @@ class Scan(NamedTuple):
     """Whether the disk has stored its size, but not its last bytes."""
     half_at: int | None = None
     """Where a transaction begins that is unfinished, although a later process has written after it."""
+    holes: tuple[range, ...] = ()
+    """Zeros between two whole transactions."""
 
 
 async def cut_torn_tail(conf: ServerConf, log: Log, *, copies_master: bool) -> None:
@@ -65,8 +73,10 @@ async def cut_torn_tail(conf: ServerConf, log: Log, *, copies_master: bool) -> N
             )
         log(Level.WARNING, f"{text}. The server's data may be wrong until it has copied the master")
     try:
-        if half is not None or any(one.is_zeroed for one in scans):  # first, because the cut removes the evidence
+        if half is not None or any(one.is_zeroed or one.holes for one in scans):  # before the evidence is removed
             await trio.to_thread.run_sync(_withdraw_claims, conf)
+        for one in (one for one in scans if one.holes):
+            log(Level.WARNING, await trio.to_thread.run_sync(_fill_holes, one))
         if scans and scans[-1].whole_bytes < scans[-1].size and conf.loads_truncated:
             log(Level.WARNING, await trio.to_thread.run_sync(_cut, conf, scans[-1]))
     except OSError as error:
@@ -74,14 +84,17 @@ async def cut_torn_tail(conf: ServerConf, log: Log, *, copies_master: bool) -> N
 
 
 def _scan_all(conf: ServerConf) -> list[Scan]:
-    return [scan(path, trio.from_thread.check_cancelled) for path in (log_paths(conf) if conf.appendonly else [])]
+    """A server that flushes exits after a short write, and Redis 6 always appends. Their holes are the disk's."""
+    paths = log_paths(conf) if conf.appendonly else []
+    leaves_holes = not (conf.flushes or Path(conf.aof_file).is_file())
+    return [scan(path, trio.from_thread.check_cancelled, skips_holes=leaves_holes) for path in paths]
 
 
-def scan(path: Path, checkpoint: Callable[[], None] = lambda: None) -> Scan:
+def scan(path: Path, checkpoint: Callable[[], None] = lambda: None, *, skips_holes: bool = False) -> Scan:
     """`checkpoint` may raise to end the work. Raises OSError."""
     with path.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
-        transactions, at, is_zeroed = _Transactions(), 0, False
+        transactions, at, is_zeroed, holes = _Transactions(), 0, False, list[range]()
         try:
             while at < size:
                 checkpoint()
@@ -94,8 +107,14 @@ def scan(path: Path, checkpoint: Callable[[], None] = lambda: None) -> Scan:
                         words: Words = (found["name"],)
                         at, after = base + found.start("control"), base + found.end()
                     else:
-                        at = file.seek(base + found.end())
-                        words, after = read_command(file, at, size)
+                        at = base + found.end()
+                        if skips_holes and transactions.open_at is None and (hole := _hole_at(file, at, size)):
+                            holes.append(hole)
+                            at = hole.stop
+                            break
+                        words, after = read_command(file, file.seek(at), size)
+                    if holes and transactions.open_at is None and words and words[0].upper() == b"EXEC":
+                        return Scan(path, size, size, half_at=transactions.half_at)  # the hole has swallowed a MULTI
                     transactions.apply(words, at, after)
                     at = after
         except Truncated:
@@ -103,9 +122,20 @@ def scan(path: Path, checkpoint: Callable[[], None] = lambda: None) -> Scan:
         except Damaged:
             if not (is_zeroed := _ends_in_zeros(file, at, size)):
                 return Scan(path, size, size, half_at=transactions.half_at)
-    return Scan(
-        path, size, at if transactions.open_at is None else transactions.open_at, is_zeroed, transactions.half_at
-    )
+    whole_bytes = at if transactions.open_at is None else transactions.open_at
+    return Scan(path, size, whole_bytes, is_zeroed, transactions.half_at, tuple(holes))
+
+
+def _hole_at(file: BinaryIO, at: int, end: int) -> range | None:
+    """The zeros that begin at `at`, if a command follows them, and they have room for a comment."""
+    stop = file.seek(at)
+    chunk = file.read(1)
+    while chunk and not (rest := chunk.lstrip(b"\0")):
+        stop, chunk = stop + len(chunk), file.read(WINDOW_BYTES)
+    if not chunk or not rest.startswith((b"*", b"#")):
+        return None
+    stop += len(chunk) - len(rest)
+    return range(at, stop) if stop - at >= 2 and stop < end else None
 
 
 class _Transactions:
@@ -169,6 +199,23 @@ def _withdraw_claims(conf: ServerConf) -> None:
     """Zeros were never acknowledged if the server flushed, but a failing disk leaves them too."""
     before = control_files.read(conf)
     control_files.save(conf, before, control.damaged(before))
+
+
+def _fill_holes(found: Scan) -> str:
+    """Returns what to log. Raises OSError."""
+    with found.path.open("r+b") as file:
+        for hole in found.holes:
+            first = hole.start + 2 + -(hole.start + 2) % COMMENT_BYTES
+            edges = [hole.start, *range(first, hole.stop - 1, COMMENT_BYTES), hole.stop]
+            file.seek(hole.start)
+            file.writelines(b"#".ljust(stop - start - 1) + b"\n" for start, stop in pairwise(edges))
+        file.flush()
+        os.fsync(file.fileno())
+    return (
+        f"{found.path} had {sum(map(len, found.holes)):,} bytes of zeros between writes, first at byte "
+        f"{found.holes[0].start}, as the server leaves them after a full disk. Replaced them with comments. If the "
+        "disk was not full, it may have lost writes there"
+    )
 
 
 def _cut(conf: ServerConf, found: Scan) -> str:

@@ -135,6 +135,18 @@ def test_half_a_transaction_is_not_applied_at_any_later_start(lab: Lab, flavour:
 
 
 @pytest.mark.long
+def test_a_server_loads_the_writes_after_the_hole_of_a_full_disk(lab: Lab, flavour: Flavour) -> None:
+    (server,) = served_servers(lab, "appendonly yes", "appendfsync everysec", count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.ask("SET", "a", "1") == "OK", "it accepts writes")
+    server.kill()
+    (path,) = server.conf_path.parent.glob("appendonlydir/*.incr.aof")
+    path.write_bytes(path.read_bytes() + bytes(10_259) + stream("SELECT 0,SET b 2"))
+    server.spawn()
+    lab.wait_until(lambda: server.ask("MGET", "a", "b") == ["1", "2"], "it has loaded all writes")
+
+
+@pytest.mark.long
 def test_a_server_loads_the_vectors_that_were_added_in_a_thread(lab: Lab, flavour: Flavour) -> None:
     if flavour.is_valkey or flavour.release < (8, 0):
         pytest.skip("only Redis 8 has vector sets")

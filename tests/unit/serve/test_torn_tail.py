@@ -59,18 +59,46 @@ def test_a_write_is_whole_only_with_its_last_byte(tmp_path: Path, monkeypatch, n
     unit = UNITS[name]
     for end in range(len(unit) + 1):
         found = scanned(tmp_path, WHOLE + unit[:end] + bytes(zeros))
-        assert found[2:] == (len(WHOLE) + end * (end == len(unit)), bool(zeros), None), end
+        assert found[2:5] == (len(WHOLE) + end * (end == len(unit)), bool(zeros), None), end
+
+
+@pytest.mark.parametrize("zeros", [2, 3, 127, 128, 129, 130, 10_259, 70_000])
+@pytest.mark.parametrize("end", [b"", TORN, bytes(300)])
+async def test_the_holes_of_a_full_disk_become_comments(tmp_path: Path, zeros: int, end: bytes) -> None:
+    whole = WHOLE + bytes(zeros) + UNITS["transaction"] + bytes(zeros) + WRITE
+    conf = files(tmp_path, WRITE + bytes(zeros) + WRITE, whole + end)
+    assert "after a full disk" in await start(conf)
+    assert [scan(path)[2:] for path in incremental_paths(conf)] == [
+        (size, False, None, ()) for size in (2 * len(WRITE) + zeros, len(whole))
+    ]
+    assert all(now == before for now, before in zip(contents(conf)[1], whole, strict=True) if before)
+
+
+@pytest.mark.parametrize(
+    ("content", "flushes"),
+    [
+        (WHOLE + bytes(500) + WRITE, True),
+        (WHOLE + bytes(500) + WRITE[3:] + WRITE, False),
+        (WHOLE + WRITE[:9] + bytes(500) + WRITE, False),
+        (HALF + bytes(500) + stream("SET a 1,EXEC"), False),
+        (WHOLE + bytes(500) + stream("SET a 1,EXEC"), False),
+    ],
+    ids=["flushing", "into a command", "from a command", "in a transaction", "into a transaction"],
+)
+async def test_zeros_that_the_server_cannot_have_left_stay(tmp_path: Path, content: bytes, flushes: bool) -> None:
+    conf = evolve(files(tmp_path, content), flushes=flushes)
+    assert (await start(conf), contents(conf)) == ("", [content])
 
 
 def test_no_value_is_taken_for_a_command_whatever_its_length(tmp_path: Path) -> None:
     bait, dice = (marked(FIRST) + TORN + b"*2\r\n$3\r\nDEL\r\n$99999999\r\n") * 9, random.Random(1)
     values = (bait[dice.randrange(200) :][:length] for length in range(1100))
     content = b"".join(encoded((b"SET", b"MULTI", value)) for value in values)
-    assert scanned(tmp_path, content)[1:] == (len(content), len(content), False, None)
+    assert scanned(tmp_path, content)[1:5] == (len(content), len(content), False, None)
     assert scanned(tmp_path, content + TORN).whole_bytes == len(content)
 
 
-@pytest.mark.parametrize("damage", [b"garbage", bytes(50) + WRITE, HALF + bytes(50) + stream("EXEC"), b"x" + bytes(50)])
+@pytest.mark.parametrize("damage", [b"garbage", bytes(1) + WRITE, HALF + bytes(50) + stream("EXEC"), b"x" + bytes(50)])
 async def test_other_damage_is_left_alone(tmp_path: Path, damage: bytes) -> None:
     conf = files(tmp_path, WHOLE + damage)
     assert await start(conf) == ""
