@@ -136,9 +136,7 @@ def test_half_a_transaction_is_not_applied_at_any_later_start(lab: Lab, flavour:
 
 @pytest.mark.long
 def test_a_server_loads_the_writes_after_the_hole_of_a_full_disk(lab: Lab, flavour: Flavour) -> None:
-    (server,) = served_servers(lab, "appendonly yes", "appendfsync everysec", count=1, flavour=flavour)
-    server.spawn()
-    lab.wait_until(lambda: server.ask("SET", "a", "1") == "OK", "it accepts writes")
+    server = served_replica(lab, flavour, "appendfsync everysec")
     server.kill()
     (path,) = server.conf_path.parent.glob("appendonlydir/*.incr.aof")
     path.write_bytes(path.read_bytes() + bytes(10_259) + stream("SELECT 0,SET b 2"))
