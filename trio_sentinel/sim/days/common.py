@@ -14,6 +14,8 @@ from trio_sentinel.sim.search.options import APPENDFSYNC
 
 SHARE: Final = 1 / 3
 """How many seeds have such a day."""
+OVERLAPPING_SHARE: Final = 0.25
+"""How many of those have two servers whose outages overlap."""
 PERSISTENCE: Final = (*[("rdb", 60_000)] * 2, *[("none", 0)] * 2, ("aof", 1000))
 DATA_BYTES, FSYNC_MS = (1e6, 2e9), (1, 30)
 UNNOTICED_MS, REBOOT_MS = (30_000, 400_000), (15_000, 120_000)
@@ -41,13 +43,36 @@ def _made_common(day: Day, rng: random.Random) -> Day:
         dump_ms=dump_ms,
     )
     story = rng.choice((None, None, None, _unnoticed_fault, _unnoticed_fault, _full_stop, _patch_day, _manual_failover))
-    return Day(
+    common = Day(
         options=options,
         hardware=Hardware(data_bytes=between(rng, DATA_BYTES), fsync_ms=between(rng, FSYNC_MS)),
         faults=day.faults if story is None else tuple(story(rng, rng.randint(1, 10_000))),
         has_volumes=persistence != "none" or rng.random() < 0.3,
         follows_only_events=rng.random() < 0.5,
     )
+    if rng.random() < OVERLAPPING_SHARE:
+        faults = tuple(_overlapping_outages(rng, options.down_after_ms))
+        return evolve(common, options=evolve(options, replicas=1), faults=faults, has_volumes=True)
+    return common
+
+
+def _overlapping_outages(rng: random.Random, down_after_ms: int) -> Iterator[Fault]:
+    """One site is away when the master goes too, and is back before the master. It may have had the master before."""
+    after_ms, head_start_ms = rng.randint(1, 10_000), rng.choice((0, between(rng, (down_after_ms, 150_000))))
+    early_ms = between(rng, (down_after_ms / 2, 6 * down_after_ms))
+    late_ms = early_ms + rng.randint(*REBOOT_MS)
+    kind = rng.choice((Kind.STOP, Kind.REBOOT, Kind.POWER_FAILURE))
+    away = Fault(kind=kind, role=Role.REPLICAS, after_ms=after_ms, length_ms=head_start_ms + early_ms)
+    yield evolve(
+        away,
+        role=rng.choice((Role.REPLICAS, Role.MASTER)) if head_start_ms else Role.REPLICAS,
+        loading_ms=rng.choice((0, between(rng, (3000, 40_000)))),
+        loses_files=rng.random() < 0.2,
+    )
+    if not head_start_ms and rng.random() < 0.7:
+        yield evolve(away, role=Role.SENTINEL, after_ms=0)
+    kind = rng.choice((Kind.STOP, Kind.REBOOT, Kind.PARTITION))
+    yield Fault(kind=kind, role=Role.MASTER, after_ms=head_start_ms, length_ms=late_ms, saves=kind is Kind.STOP)
 
 
 def _unnoticed_fault(rng: random.Random, after_ms: int) -> Iterator[Fault]:

@@ -63,6 +63,8 @@ class Fault:
     """Of a power failure or a stop: the host or server that does not return."""
     with_sentinel: bool = False
     """Of a crash or a stall: whether it hits the host's sentinel too."""
+    saves: bool = False
+    """Of a stop: SHUTDOWN SAVE, which writes a dump even without persistence."""
     is_silent: bool = False
     """Of a firewall: whether it drops new connections. Otherwise it refuses them."""
     fsync_ms: int = 0
@@ -94,7 +96,7 @@ class Fault:
         """With its numbers."""
         fsync = f", {self.fsync_ms} ms for an fsync" if self.fsync_ms else ""
         length = "" if self.length_ms is None else f", for {self.length_ms / 1000:.1f} s"
-        how = ", with the sentinel" * self.with_sentinel + ", silently" * self.is_silent
+        how = ", with the sentinel" * self.with_sentinel + ", silently" * self.is_silent + ", saving" * self.saves
         how += f", only the {self.only}" * bool(self.only) + f", only {self.drops} packets" * bool(self.drops)
         how += f", losing {self.loses_writes} of its writes" * bool(self.loses_writes)
         how += ", losing its files" * self.loses_files + ", losing its replicaof line" * self.loses_replicaof

@@ -204,6 +204,8 @@ class Schedule:
 
     def _shut_down(self, server: FakeServer, fault: Fault) -> None:
         def shut_down() -> None:
+            if fault.saves and server.runs:
+                server.save()
             server.shut_down(lambda: self._finish_stop(server))
 
         if not self._off[server]:

@@ -45,6 +45,7 @@ _KINDS_WITH: Final = {
     "length_ms": (*_RESTARTS, Kind.STALL, Kind.PARTITION, Kind.MAXMEMORY, Kind.NO_CONNECTIONS),
     "only": (*_RESTARTS, Kind.DEATH, Kind.STALL),
     "with_sentinel": (Kind.CRASH, Kind.STALL),
+    "saves": (Kind.STOP,),
     "is_silent": (Kind.NO_CONNECTIONS,),
     "fsync_ms": (Kind.SLOW_DISK,),
     "drops": (Kind.PARTITION,),
