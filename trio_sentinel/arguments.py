@@ -40,8 +40,8 @@ def checked(function: F) -> F:
 
     def converted(name: str, value: object) -> object:
         result = convert(name, value, hints()[name]) if name in named else value
-        if value is False and result is None and name in required:  # there None is a choice, such as all masters
-            raise TypeError(f"{name} must not be False")
+        if value is not None and result is None and name in required:  # there None is a choice, such as all masters
+            raise TypeError(f"{name} must not be {value!r}")
         return result
 
     def call(*values: Any, **keywords: Any) -> Any:
@@ -64,19 +64,19 @@ def to_seconds(name: str, value: Seconds) -> float:
 
 def is_pair(value: object) -> bool:
     """Whether it is one host and port, rather than a list of two addresses."""
-    return isinstance(value, tuple | list) and len(value) == 2 and _text(value[1]).isdecimal()
+    return isinstance(value, tuple | list) and len(value) == 2 and _text(value[1]).strip().isdecimal()
 
 
 def address_text(name: str, value: Any) -> str:
-    """A string as it is, and any other form of an address as ``host:port``: a pair, bytes from a client library, or a
-    report or view of a server. Raises TypeError."""
+    """A string without the white space around it, and any other form of an address as ``host:port``: a pair, bytes from
+    a client library, or a report or view of a server. Raises TypeError."""
     value = getattr(value, "address", value)
     if hasattr(value, "host") and hasattr(value, "port"):
         value = value.host, value.port
     if isinstance(value, str | bytes):
-        return _text(value)
+        return _text(value).strip()
     if is_pair(value) and isinstance(value[0], str | bytes):
-        return str(Address(_text(value[0]), int(value[1])))
+        return str(Address(_text(value[0]).strip(), int(value[1])))
     raise TypeError(f"{name} must be an address, 'HOST:PORT' or (host, port), not {type(value).__name__}")
 
 
@@ -89,6 +89,13 @@ def to_address(name: str, value: object, default_port: int | None = None) -> Add
     if address is None or re.search(r"[\s,/@]", address.host):
         raise ValueError(f"{name} must be an address, 'HOST:PORT' or (host, port), not {quoted(text)}")
     return address
+
+
+def to_compared_address(name: str, value: object) -> Address | None:
+    """For an argument that is only compared with addresses. A placeholder such as ``"unknown"`` equals none. What
+    looks like a host without its port is refused, because it would equal none either."""
+    is_placeholder = isinstance(value, str) and re.search("[.:]", value) is None
+    return None if is_placeholder or not value else to_address(name, value)
 
 
 def to_host(name: str, value: object) -> str:

@@ -267,7 +267,8 @@ def _name(record: SalvageRecord, at: datetime) -> str:
 
 def has_salvage_name(path: Path) -> bool:
     """Whether it is named like a salvage. That can be seen even if it cannot be read."""
-    return path.name.endswith(("-stream", "-snapshot", "-files", "-tail"))
+    which = r"[^-]{1,8}-[0-9]+|[0-9]{8}T[0-9]{6}\.[0-9]{6}"
+    return re.search(rf"-({which})(-precaution)?-(stream|snapshot|files|tail)$", path.name) is not None
 
 
 def _size(directory: Path) -> int:

@@ -161,8 +161,10 @@ def _damage(path: str, state: bytes) -> str:
     without its votes, or even without its passwords."""
     if has_zeroed_statements(read_small(path)):
         return "The file contains NUL bytes"
-    if not state.endswith(b"\n") or re.search(rb"(?m)^sentinel current-epoch ", state) is None:
+    if re.search(rb"(?m)^sentinel current-epoch ", state) is None:
         return "The file is incomplete"
+    if not state.endswith(b"\n"):  # it cannot be told from a cut in the middle of a number or a password
+        return "The file is incomplete: its last line has no line end. If an editor has removed only that, add it"
     return ""
 
 

@@ -78,7 +78,7 @@ def make_parser() -> access.Parser:
     what.add_argument("--keys", action="store_true", help="each key, with its database and its number of writes")
     what.add_argument("--commands", action="store_true", help="each command, quoted as redis-cli reads it")
     what.add_argument("--pipe", action="store_true", help="the commands in RESP, for redis-cli --pipe")
-    what.add_argument("--json", action="store_true", help="the list as JSON")
+    what.add_argument("--json", action="store_true", help="the list as JSON, without other deployments' salvages")
     about = "replay in one transaction, which leaves a key in database 0, and does nothing if that key exists"
     parser.add_argument("--once", action="store_true", help=about)
     parser.add_argument("--db", metavar="N", type=int, help="the database of the writes before the first SELECT")
@@ -105,6 +105,8 @@ def salvage(words: Sequence[str]) -> int:
         raise
     except OSError as error:
         print_error(printable(f"{error.filename or given.path}: {error.strerror}"))
+    except MemoryError:
+        print_error(printable(f"{given.path} has a value that does not fit into the memory that this command may use"))
     except ProtocolError as error:
         print_error(printable(f"{given.path} is damaged: {error.text}"))
     except _Unusable as error:
@@ -122,7 +124,7 @@ def _run(path: Path | None, given: argparse.Namespace) -> None:
             raise _Unusable(f"{problem}. Specify one salvage; without options, this command lists them")
         _export(one, given)
         return
-    search = _search(path) if one is None else Search(found=[one])
+    search = _search(path, only_own=given.json) if one is None else Search(found=[one])
     if given.json:
         print(msgspec.json.format(msgspec.json.encode([_document(each) for each in search.found])).decode(), flush=True)
     else:
@@ -135,7 +137,7 @@ def _run(path: Path | None, given: argparse.Namespace) -> None:
         raise _Unusable("\n".join(dict.fromkeys(search.problems)))
 
 
-def _search(path: Path | None) -> Search:
+def _search(path: Path | None, *, only_own: bool) -> Search:
     search, is_enabled = Search(), True
     if path is not None and path.is_dir():
         search.add_directory(path)
@@ -145,10 +147,12 @@ def _search(path: Path | None) -> Search:
     if path is not None:
         path.stat()
         is_enabled = search.add_sentinel(path)
-    own = len(search.problems)
+    own, of_sentinel = len(search.problems), [*search.found]
     search.add_host()
     if path is not None:  # the sentinel's user may list its salvages, and cannot read those of serve
         search.problems, search.warnings = search.problems[:own], search.problems[own:]
+        if only_own:  # a script may replay or delete whatever is listed
+            search.drop_other_deployments(path, but=of_sentinel)
     if not (is_enabled or search.found):
         search.problems.append('Salvage is not enabled: sentinel.toml has no [salvage] with dir = "..."')
     return search

@@ -11,11 +11,14 @@ from typing import Final
 
 from attrs import Factory, define
 
+from trio_sentinel.adapters.disk import load_file
 from trio_sentinel.adapters.extras_file import load_extras
 from trio_sentinel.adapters.salvage_dir import DRAFT, RECORD, Salvaged, has_salvage_name
 from trio_sentinel.adapters.system import EXTRAS
 from trio_sentinel.errors import ConfigError, StartupError
+from trio_sentinel.model.values import Address
 from trio_sentinel.provision.manifest import ETC, SENTINEL_STATE, SERVER_STATE
+from trio_sentinel.terminal import counted
 
 CHART_VOLUME: Final = "/data"
 PROCESSES: Final = "/proc"
@@ -53,6 +56,19 @@ class Search:
             self.add_directory(Path(settings.dir))
         return settings is not None
 
+    def drop_other_deployments(self, path: Path, *, but: list[Salvaged]) -> None:
+        """Keep the salvages of the servers of this sentinel.conf or sentinel.toml. A file that is not rewritten lacks
+        the replicas, so servers are recognised by the master's name and by their port."""
+        ports: set[tuple[str, int]] = set()
+        with suppress(ConfigError, StartupError):
+            conf = path.with_suffix(".conf") if path.suffix == ".toml" else path
+            for master in load_file(str(conf), open_log=False).snapshot.masters:
+                ports.update((master.name, address.port) for address in (master.address, *master.replicas))
+        kept = [one for one in self.found if one in but or (one.record.master, _port(one.record.server)) in ports]
+        if left_out := len(self.found) - len(kept):
+            self.warnings.append(f"Left out {counted(left_out, 'salvage')} of other servers. Omit PATH to list all")
+        self.found = kept
+
     def add_directory(self, directory: Path) -> None:
         """Search one directory, unless that was done under any name."""
         if any(_is_same(directory, one) for one in self.directories):
@@ -83,6 +99,10 @@ class Search:
         except OSError as error:
             advice = ". Run this command as root" if isinstance(error, PermissionError) else ""
             self.problems.append(f"Cannot read {path}: {error.strerror}{advice}")
+
+
+def _port(server: object) -> int | None:
+    return address.port if (address := Address.read(str(server))) is not None else None
 
 
 def _is_same(one: Path, other: Path) -> bool:

@@ -105,7 +105,8 @@ class Followed:
 
     def doubt(self, address: AddressLike | None) -> None:
         """Report a failed connection. The address is used again once the server confirms that it is a master."""
-        if address is not None:  # as `current` is during a failover
+        lacks_port = isinstance(address, str) and ":" not in address  # no connection of ours leads there
+        if address is not None and not lacks_port:  # `current` is None during a failover
             self._target.failed(to_address("address", address))
 
 

@@ -11,7 +11,15 @@ import trio
 from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk
-from trio_sentinel.arguments import AddressLike, Seconds, address_text, checked, to_address, to_host
+from trio_sentinel.arguments import (
+    AddressLike,
+    Seconds,
+    address_text,
+    checked,
+    to_address,
+    to_compared_address,
+    to_host,
+)
 from trio_sentinel.errors import CommandRefused, FailoverFailed
 from trio_sentinel.library.config import StrPath
 from trio_sentinel.library.subscriptions import AddressValue, EventKind, event_filter
@@ -212,7 +220,8 @@ class Sentinel:
     @checked
     async def wait_master(self, name: str, *, other_than: AddressLike | None = None) -> Address:
         """Wait until the master's address differs from `other_than`, and return it."""
-        old = await self._aliases(to_address("other_than", other_than)) if other_than else []
+        given = to_compared_address("other_than", other_than)
+        old = [] if given is None else await self._aliases(given)
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()

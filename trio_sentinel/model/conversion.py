@@ -21,7 +21,7 @@ _NAMES: Final[dict[object, str]] = {
     **dict.fromkeys((tuple, Sequence, Iterable), "a list"),
     **dict.fromkeys((dict, Mapping), "a dict"),
 }
-_TRUE: Final = ("1", "on", "true", "yes")
+_TRUE: Final = ("1", "enable", "enabled", "on", "t", "true", "y", "yes")
 """Their opposites are refused: Python takes ``"no"`` as true."""
 _UNFIT: Final = object()
 
@@ -34,7 +34,7 @@ def convert(name: str, value: Any, hint: Any) -> Any:
     for choice in choices:
         if (result := _as_type(name, value, choice)) is not _UNFIT:
             return result
-    if value is False and NoneType in choices:  # as from ``tls=use_tls and context``
+    if (value is False or (isinstance(value, str) and not value)) and NoneType in choices:  # ``path and Thing(path)``
         return None
     kinds = [get_origin(one) or one for one in choices]
     wanted = " or ".join(_NAMES.get(one) or one.__name__ for one in kinds if one is not NoneType)

@@ -24,7 +24,15 @@ from attrs import define
 from msgspec.structs import asdict
 
 from trio_sentinel.adapters.bundled_server import bundled_server
-from trio_sentinel.arguments import AddressLike, Seconds, address_text, checked, is_pair, to_address, to_seconds
+from trio_sentinel.arguments import (
+    AddressLike,
+    Seconds,
+    address_text,
+    checked,
+    is_pair,
+    to_compared_address,
+    to_seconds,
+)
 from trio_sentinel.errors import CommandRefused, FailoverFailed, SentinelError, StartupError
 from trio_sentinel.library.logs import LoggerLog
 from trio_sentinel.library.opening import open_sentinel
@@ -299,7 +307,7 @@ class LocalDeployment:
     def wait_master(self, *, other_than: AddressLike, timeout: Seconds = 30.0) -> Address:
         """Wait until a majority of the sentinels, and all sentinels they can reach, report a new master. Raises
         MasterTimeout with their reasons. In async code, call it in a thread."""
-        old = to_address("other_than", other_than) if other_than else None
+        old = to_compared_address("other_than", other_than)
         return self._loop.call(self._wait_master, old, to_seconds("timeout", timeout))
 
     async def _wait_master(self, old: Address | None, limit_s: float) -> Address:

@@ -133,9 +133,20 @@ def test_every_salvage_of_the_host_is_listed_once(tmp_path: Path, capsysbinary: 
         (process := tmp_path / f"proc/{pid}").mkdir(parents=True)
         (process / "cwd").symlink_to(tmp_path)
         (process / "cmdline").write_text(f"trio-sentinel\0serve\0m\0--salvage-dir{value}\0--\0redis-server\0")
-    (conf := tmp_path / "sentinel.conf").touch()
+    port = record().server.rpartition(":")[2]
+    (conf := tmp_path / "sentinel.conf").write_text(f"sentinel monitor {record().master} 10.9.9.9 {port} 2\n")
     for words in ([], [conf]):
         assert sorted(one["path"] for one in json.loads(run(capsysbinary, *words, "--json")[1])) == sorted(paths)
+    conf.write_text(f"sentinel monitor {record().master} 10.9.9.9 1 2\n")
+    text = run(capsysbinary, conf, "--json")[1]
+    assert text.startswith("[]") and "Left out 7 salvages" in text
+    assert paths[0] in run(capsysbinary, conf)[1]
+
+
+def test_a_folder_of_the_operator_is_no_damaged_salvage(tmp_path: Path, capsysbinary: Capture) -> None:
+    save(directory(tmp_path), record(), STREAM)
+    (tmp_path / "old-files").mkdir()
+    assert run(capsysbinary, tmp_path)[0] == 0
 
 
 @pytest.mark.parametrize("level", [0, 2])

@@ -22,6 +22,7 @@ from trio_sentinel.wire import notifications
 MASTER = Address("127.0.0.1", NOBODY)
 Text = enum.Enum("Text", {"MASTER": str(MASTER)}, type=str)
 FORMS = [Text.MASTER, MASTER, str(MASTER), tuple(MASTER), list(MASTER), str(MASTER).encode(), (b"127.0.0.1", b"9")]
+FORMS += [f" {MASTER}\n", (" 127.0.0.1", " 9")]
 SECOND = timedelta(seconds=1)
 
 
@@ -57,7 +58,7 @@ async def test_wait_master_resolves_a_name_that_only_the_application_uses(sentin
     nursery.cancel_scope.cancel()
 
 
-@pytest.mark.parametrize("nobody", [Address("", 0), "", ()])
+@pytest.mark.parametrize("nobody", [Address("", 0), "", (), "unknown"])
 async def test_wait_master_takes_a_placeholder_for_no_master(sentinel, nobody):
     assert await sentinel.wait_master("orders", other_than=nobody) == MASTER
 
@@ -72,7 +73,7 @@ async def test_a_limit_may_be_a_fraction_or_infinite(tmp_path):
 
 async def test_a_computed_argument_may_turn_out_empty(tmp_path):
     assert follow_master("m", [MASTER], tls=False)._settings.server_login.tls is None
-    async with open_sentinel(config(tmp_path, balancers=None, durable={"*": True})) as sentinel:
+    async with open_sentinel(config(tmp_path, balancers=None, salvage="", durable={"*": True})) as sentinel:
         assert sentinel.status().masters[0].durable == 1
         assert await sentinel.address("orders").wait_value(MASTER, held_for=-1) == MASTER
         nothing = sentinel.events(())
