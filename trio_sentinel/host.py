@@ -75,14 +75,17 @@ class FileStore:
         raise TimeoutError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))
 
     def _check(self) -> HostProblemKind | None:
-        disk.try_save(self.path)
-        return HostProblemKind.REPLACED if disk.is_replaced_outside(self.path) else None
+        is_full = disk.try_save(self.path) is disk.SaveMethod.RESERVE
+        if disk.is_replaced_outside(self.path):
+            return HostProblemKind.REPLACED
+        return HostProblemKind.DISK_FULL if is_full else None
 
     def _save(self, snapshot: Snapshot) -> None:
         before = disk.read_file_if_any(self.path)
         directives = replace(self.configuration.directives, users=self.acl.lines)
         current = replace(self.configuration, directives=directives)
-        disk.save_file(self.path, self.rewriter.rewrite(before, current, snapshot, resolved=self.resolved))
+        content = self.rewriter.rewrite(before, current, snapshot, resolved=self.resolved)
+        disk.save_file(self.path, content, reserves=True)
         self.log(Level.DEBUG, f"Rewritten config file ({self.path}) successfully")
         self.log(Level.NOTICE, "Sentinel new configuration saved on disk")
 

@@ -300,3 +300,12 @@ def test_no_switchover_begins_in_the_silence_of_a_frozen_master() -> None:
 
 def test_every_relay_finds_the_configured_w_on_its_server() -> None:
     assert {one.min_replicas for one in servers(deployment(durable_replicas=2))} == {2}
+
+
+@pytest.mark.parametrize(("closed", "has_clients", "state"), [(3, True, "unknown"), (3, False, "unusable")])
+def test_relays_that_are_open_only_to_clients_are_no_outage(closed, has_clients, state) -> None:
+    made = with_a_firewall(lambda sentinel, server: server < closed and sentinel != server)
+    servers(made)[0].has_relay_clients = has_clients
+    made.advance(5)
+    found = report(made, "s2")
+    assert (found.relay.state, found.diagnosis is None) == (state, has_clients)

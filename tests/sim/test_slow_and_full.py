@@ -283,7 +283,7 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
     for replica in replicas:
         made.kill(replica.address, power=True)
     if stop == "replicas first":
-        made.advance(4)
+        made.advance(2.5)
     made.freeze(first.address) if stop == "frozen" else made.kill(first.address, power=True)
     for sentinel in made.cluster.sentinels.values() if stop in ("power failure", "shutdown") else ():
         sentinel.shut_down() if stop == "shutdown" else sentinel.crash(with_host=True)

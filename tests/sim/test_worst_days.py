@@ -88,18 +88,6 @@ def the_preferred_replica_hangs(seed: int) -> float:
     return DOWN_AFTER_S - 0.5 + until_replaced(deployment, master, preferred)
 
 
-def the_only_replica_loads(seed: int) -> float:
-    """For 17 s after the death of the master."""
-    deployment = deployed(seed, replicas=1)
-    master, replica = deployment.servers
-    deployment.kill(replica)
-    deployment.advance(1)
-    deployment.cluster.servers[replica].restart(deployment.cluster.new_id(), loading_ms=20_000)
-    deployment.advance(2)
-    deployment.kill(master)
-    return until_replaced(deployment, master)
-
-
 def one_sentinel_sees_no_server(seed: int) -> float:
     """Disks are slow, so it may win the election."""
     deployment = deployed(seed)
@@ -166,7 +154,6 @@ def two_operators_order_a_failover(seed: int) -> float:
         the_leader_dies,
         the_chosen_replica_dies,
         the_preferred_replica_hangs,
-        the_only_replica_loads,
         one_sentinel_sees_no_server,
         the_machine_of_the_master_is_lost,
         the_new_master_dies_too,

@@ -9,10 +9,14 @@ Where no rename is possible, the file is written in place, in steps that leave t
 (`wire/conf/in_place.py`): a file that is mounted alone into a container, or one in a directory that we may not change.
 So is a file of another user or group, because a new one would be ours. Nothing here calls chown: Debian's service for
 redis-sentinel kills a process that does.
+
+A vote must not need free space. So blocks are reserved behind the end of the state's file, and a full disk is one more
+reason to write in place.
 """
 
 from __future__ import annotations
 
+import ctypes
 import enum
 import errno
 import glob
@@ -30,7 +34,7 @@ from trio_sentinel.adapters.system import STATE_DIR_HINT
 from trio_sentinel.errors import ConfigError, SentinelError, StartupError
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.wire.conf import Configuration, load_configuration
-from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_write
+from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_write, steps_within
 from trio_sentinel.wire.conf.rewrite import MARKER
 from trio_sentinel.wire.signs import is_utf_16, without_mark
 
@@ -45,6 +49,9 @@ NOTHING_TO_SYNC: Final = frozenset({errno.EINVAL, errno.EBADF, errno.EROFS})
 """Errors of fsync on file systems that cannot sync a directory, or are read-only. Then there is nothing more to do."""
 NO_RENAME: Final = frozenset({errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EPERM, errno.EROFS})
 """Errors of creating or renaming the temporary file after which the file itself may still be writable."""
+FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
+KEEP_SIZE: Final = 1
+"""The mode of Linux's fallocate that reserves blocks without making the file longer."""
 LASTING: Final = NO_RENAME | {errno.EINVAL, errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 """Errors of a save that do not end by themselves, unlike a full disk."""
 MAY_BE_CORRUPT: Final = (
@@ -63,6 +70,7 @@ class SaveMethod(enum.Enum):
 
     RENAME = "replaced atomically"
     IN_PLACE = "rewritten in place"
+    RESERVE = "rewritten in the space reserved for it, because the disk is full,"
 
 
 class SaveError(SentinelError, OSError):
@@ -97,23 +105,58 @@ def _step(text: str, kind: type[SaveError] = SaveError) -> Iterator[None]:
         raise kind(f"{text} ({error.strerror or error})", error) from error
 
 
-def save_file(path: str, content: bytes) -> SaveMethod:
+def save_file(path: str, content: bytes, *, reserves: bool = False) -> SaveMethod:
     """Make `content` the whole content of `path`, durably. Blocks until the disk has it.
 
     An existing file keeps its permission bits, and its owner if we may write it; only its owner can read a new one.
     A temporary file ``<path>.XXXXXXXXXXXX`` (12 random characters; stock uses 6) is removed on failure, and left
     behind by a crash. No other user can read such a file, and it is not removed later, because another process may be
-    writing it.
+    writing it. `reserves`: keep room for later saves, and use that if the disk is full.
 
     Raises:
         SaveError: with the text that stock logs for the step that failed (protocol/configuration.md 2.5).
     """
     target, before = _target(path)
-    if _by_rename(target, before, lambda: _replace(target, content, before)):
-        return SaveMethod.RENAME
-    with _opened_in_place(target) as descriptor:
-        _write_in_place(descriptor, content)
+    try:
+        if _by_rename(target, before, lambda: _replace(target, content, before, reserves=reserves)):
+            return SaveMethod.RENAME
+        with _opened_in_place(target) as descriptor:
+            if reserves:
+                _refuse_full_disk(descriptor)
+            _write_in_place(descriptor, content, steps_to_write)
+        if reserves:
+            reserve(path)
+    except SaveError as error:
+        if not (reserves and before is not None and error.errno in FULL):
+            raise
+        try:
+            with _opened_in_place(target) as descriptor:
+                _write_in_place(descriptor, content, steps_within)
+        except SaveError:
+            raise error from None
+        return SaveMethod.RESERVE
     return SaveMethod.IN_PLACE
+
+
+def reserve(path: str) -> None:
+    """Reserve room for saves on a full disk, as far as there is any."""
+    with suppress(OSError), _opened_in_place(Path(path)) as descriptor:
+        _reserve(descriptor)
+
+
+def _reserve(descriptor: int) -> None:
+    """Raises OSError only if the disk is full. Other systems, and some file systems, cannot reserve."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    allocate = getattr(libc, "fallocate64", None) or getattr(libc, "fallocate", None)
+    size = 2 * _needed_in_place(os.fstat(descriptor).st_size)
+    if allocate is not None and allocate(descriptor, KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size)):
+        if (number := ctypes.get_errno()) in FULL:
+            raise OSError(number, os.strerror(number))
+
+
+def _needed_in_place(size: int) -> int:
+    """The content, its journal, and what a failover adds to both."""
+    return 5 * size // 2 + LEAST_TRIED_BYTES
 
 
 def try_save(path: str) -> SaveMethod:
@@ -127,10 +170,15 @@ def try_save(path: str) -> SaveMethod:
         SaveError: it could not be saved.
     """
     target, before = _target(path)
-    if _by_rename(target, before, lambda: _try_sibling(target, before)):
-        return SaveMethod.RENAME
-    with _opened_in_place(target) as descriptor:
-        _refuse_full_disk(descriptor)
+    try:
+        if _by_rename(target, before, lambda: _try_sibling(target, before)):
+            return SaveMethod.RENAME
+        with _opened_in_place(target) as descriptor:
+            _refuse_full_disk(descriptor)
+    except SaveError as error:
+        if error.errno not in FULL or before is None or before.st_blocks * 512 < _needed_in_place(len(read_file(path))):
+            raise
+        return SaveMethod.RESERVE
     return SaveMethod.IN_PLACE
 
 
@@ -235,9 +283,9 @@ def _mounted_at(target: Path) -> bytes | None:
     return next((line[3] for line in reversed(lines) if line[4] == place), None)
 
 
-def _replace(target: Path, content: bytes, before: os.stat_result | None) -> None:
+def _replace(target: Path, content: bytes, before: os.stat_result | None, *, reserves: bool) -> None:
     """Save by a rename."""
-    temporary = _write_sibling(target, content, before)
+    temporary = _write_sibling(target, content, before, reserves=reserves)
     try:
         with _step("Could not rename tmp config file", _NoRenameError):
             temporary.rename(target)
@@ -253,7 +301,7 @@ def _replace(target: Path, content: bytes, before: os.stat_result | None) -> Non
                 raise
 
 
-def _write_sibling(target: Path, content: bytes, before: os.stat_result | None) -> Path:
+def _write_sibling(target: Path, content: bytes, before: os.stat_result | None, *, reserves: bool) -> Path:
     """A temporary file with `content`, synced, with the owner and mode of `before`."""
     with _step("Could not create tmp config file", _NoRenameError):
         descriptor, temporary = _create_sibling(target)
@@ -261,6 +309,9 @@ def _write_sibling(target: Path, content: bytes, before: os.stat_result | None) 
         try:
             _keep_owner(descriptor, target, before)
             _write_all(descriptor, content)
+            if reserves and before is not None:  # or the rename would give up the old file's reserve
+                with _step("Could not reserve space in tmp config file"):
+                    _reserve(descriptor)
             with _step("Could not sync tmp config file to disk"):
                 os.fsync(descriptor)
             with _step("Could not chmod config file"):
@@ -274,17 +325,17 @@ def _write_sibling(target: Path, content: bytes, before: os.stat_result | None) 
     return temporary
 
 
-def _write_in_place(descriptor: int, content: bytes) -> None:
+def _write_in_place(descriptor: int, content: bytes, steps: Callable[[bytes, bytes], tuple[Step, ...]]) -> None:
     """Save without another file. If one of the last two steps fails, the new content counts, although the caller hears
     of a failure; if an earlier one fails, the old content does."""
     with open(descriptor, "rb", closefd=False) as file:
         present = file.read()
-    *first, rewrite, cut = steps_to_write(present, content)
+    *first, rewrite, cut = steps(present, content)
     try:
         for step in first:
             _do(descriptor, step)
     except OSError:
-        os.ftruncate(descriptor, len(present))
+        os.ftruncate(descriptor, len(present.rstrip(b"\0")))
         raise
     _do(descriptor, rewrite)
     _do(descriptor, cut)
@@ -315,6 +366,7 @@ def refuse_unsaved_votes(path: str | None) -> None:
             raise StartupError(
                 f"Sentinel config file {path} is not writable: {error.reason}. Exiting...", STATE_DIR_HINT
             ) from error
+    reserve(path)
     sync_file(path)  # before its votes are announced: see there
 
 

@@ -134,6 +134,8 @@ class HostProblemKind(enum.Enum):
 
     DISK = "disk"
     """It does not answer."""
+    DISK_FULL = "disk-full"
+    """Saves use the space that was reserved for them."""
     REPLACED = "replaced"
     """The configuration is mounted alone, and its directory outside has another file now."""
     DESCRIPTORS = "descriptors"
@@ -253,6 +255,8 @@ class Members(Struct, frozen=True):
     """How many sentinels the sender knows, including itself."""
     unconnectable: tuple[Address, ...] = ()
     """Those of `servers` to which the sender could not open new connections, although they answered it."""
+    used_relays: tuple[Address, ...] = ()
+    """Those whose relays have told the sender that clients reach them from other hosts, and no sentinel does."""
 
 
 class RelayAnswer(enum.Enum):

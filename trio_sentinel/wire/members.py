@@ -34,9 +34,13 @@ class _Message(msgspec.Struct, omit_defaults=True):
     leader_epoch: int = 0
     voters: int = 0
     unconnectable: list[_Server] = []
+    used_relays: list[_Server] = []
 
 
-_LISTS: Final = ("servers", "superseded", "returning", "answering", "bad_relays", "good_relays", "unconnectable")
+_LISTS: Final = (
+    *("servers", "superseded", "returning", "answering"),
+    *("bad_relays", "good_relays", "used_relays", "unconnectable"),
+)
 _PLAIN: Final = ("newest_replid", "votes", "leader_epoch", "voters")
 
 

@@ -166,6 +166,8 @@ def _host_problem_over(event: e.HostProblemOver) -> Notifications:
         text = "All optional services have recovered"
     elif event.problem.what is HostProblemKind.DISK:
         text = "The disk is responding again"
+    elif event.problem.what is HostProblemKind.DISK_FULL:
+        text = "The disk has free space again"
     elif event.problem.what is HostProblemKind.REPLACED:
         text = "The configuration file is back in place for the next start"
     return (log_line(NOTICE, text),)

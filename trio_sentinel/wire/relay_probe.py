@@ -12,9 +12,12 @@ from trio_sentinel.model.values import RelayAnswer
 
 REQUEST: Final = b"TRIO-SENTINEL-RELAY\r\n"
 USABLE: Final = b"+USABLE\r\n"
+IN_USE: Final = b"+IN-USE\r\n"
+"""Usable, and clients on other hosts use it, although no probe comes from there."""
 DENIED: Final = b"-UNUSABLE\r\n"
 
 
 def answer_in(data: bytes) -> RelayAnswer:
     """What the first bytes from a relay mean."""
-    return {USABLE: RelayAnswer.USABLE, DENIED: RelayAnswer.DENIED}.get(data, RelayAnswer.OTHER)
+    known = {USABLE: RelayAnswer.USABLE, IN_USE: RelayAnswer.USABLE, DENIED: RelayAnswer.DENIED}
+    return known.get(data, RelayAnswer.OTHER)

@@ -52,7 +52,7 @@ class Place:
     state_variable: str = ""
     is_config_map: bool = False
     trouble: str = ""
-    """A file; while it is there, no save succeeds, because it fills the disk, or because renames fail."""
+    """A file; while it is there, it fills the disk, or renames fail."""
 
 
 PLACES: Final = {
@@ -79,7 +79,6 @@ class Host:
 
     @contextmanager
     def trouble(self) -> Iterator[None]:
-        """No save succeeds meanwhile."""
         path = self.root / "srv" / self.place.trouble
         with path.open("wb", buffering=0) as file:
             if self.place.mounts == TMPFS:
@@ -153,7 +152,11 @@ def test_a_place_takes_votes_a_failover_and_a_restart(lab: Lab, name: str) -> No
         ]
         lab.start(*sentinels)
         lab.wait_acquainted(sentinels, replicas=2)
-        if place.trouble:
+        if place.mounts == TMPFS and place.trouble:
+            for host in hosts:
+                stack.enter_context(host.trouble())
+                lab.wait_until(lambda host=host: "disk-full" in str(host.sentinel.info()), "it reports the full disk")
+        elif place.trouble:
             promises_nothing_in_trouble(lab, hosts, servers[0].port)
         servers[0].kill()
         new, epoch = lab.wait_agreement(sentinels, servers)
@@ -181,7 +184,7 @@ def test_a_place_takes_votes_a_failover_and_a_restart(lab: Lab, name: str) -> No
                 assert "not able to save" not in one.log() + one.output()
             if not place.is_config_map:
                 left = [path.name for path in (host.root / "srv/conf").iterdir()]
-                assert [name for name in left if ".journal" not in name] == ["sentinel.conf"]
+                assert [name for name in left if ".journal" not in name and name != "trouble"] == ["sentinel.conf"]
 
 
 def promises_nothing_in_trouble(lab: Lab, hosts: list[Host], port: int) -> None:

@@ -209,6 +209,7 @@ def test_new_address_that_cannot_be_used_is_not_believed(lab: Lab, sentinel: Sen
     with closing(ScriptedPeer(lab.ports, 0xC1)) as peer:
         tell_hello(sentinel, peer.hello(5, master.port))
         lab.wait_until(lambda: peer.port in sentinel.peers(), "the peer is known")
+        assert master.ask("REPLICAOF", LOOPBACK, new.port) == "OK"  # which confirms the last hello
         for port, host in ((70000, LOOPBACK), (-1, LOOPBACK), (0, LOOPBACK), (new.port, "no.such.host.invalid")):
             tell_hello(sentinel, peer.hello(6, port, 6, host=host))
         assert sentinel.events.named("+switch-master") == []

@@ -89,7 +89,9 @@ def test_each_refusal_leaves_the_old_master_writable(
         capsys.readouterr()
         main(["doctor", "--json", str(sentinel.conf_path)])
         findings = json.loads(capsys.readouterr().out)["findings"]
-        return [(one["code"], "--finish" in one["hint"]) for one in findings if one["level"] != "ok"]
+        *others, about_peers = (one for one in findings if one["level"] != "ok")
+        assert (about_peers["level"], about_peers["code"]) == ("warning", "no-peer-authentication")
+        return [(one["code"], "--finish" in one["hint"]) for one in others]
 
     lab.wait_until(lambda: doctor() == [("master-is-replica", True)], "doctor names only the import")
     with monkeypatch.context() as patch:

@@ -7,17 +7,40 @@ from tests.sim.days.scripted import fault, verdict_on
 from tests.tools.audit.own_days import ALL, BROKEN_LINK, DAYS, MASTER, REPLICA, REPLICAS, cache, day
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.observe.probes import stranded_clients
-from trio_sentinel.model.servers.data import positions, power_failures
-from trio_sentinel.sim.days.day import Kind
+from trio_sentinel.model.servers.data import positions, power_failures, waits
+from trio_sentinel.sim.days.day import Kind, Role
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import Harm, judge_day
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 BROKEN_THEN_REBOOT = day(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 60, 35), replicas=1)
+SAVED_CACHE = day(
+    fault(Kind.STOP, REPLICA, 1, 10, loses_files=True),
+    fault(Kind.STOP, MASTER, 0, 40, saves=True),
+    replicas=1,
+    persistence=("none",),
+)
+OLD_MASTER_RETURNS = day(fault(Kind.STOP, MASTER, 1, 42), fault(Kind.REBOOT, MASTER, 30, 60), replicas=1)
+LINK_RETURNS_LAST = day(
+    fault(Kind.POWER_FAILURE, REPLICA, 1, 30, loading_ms=12_000),
+    fault(Kind.POWER_FAILURE, Role.SENTINEL, 0, 30),
+    fault(Kind.PARTITION, MASTER, 0, 90),
+    replicas=1,
+)
+RETURNS_WITH_ITS_SENTINEL = day(
+    fault(Kind.POWER_FAILURE, REPLICA, 1, 35, loading_ms=20_000),
+    fault(Kind.STOP, MASTER, 20, 100),
+    replicas=1,
+    down_after_ms=30_000,
+)
 ROWS = {
-    "pool": (DAYS["stranded clients"], (stranded_clients, "_refused_writes"), Harm.NO_MASTER),
-    "stopped replica": (DAYS["late replica"], (positions, "missed_ms"), Harm.LOSS),
+    "new sentinel": (RETURNS_WITH_ITS_SENTINEL, (waits, "is_candidate_early"), Harm.LOSS),
+    "saved cache": (SAVED_CACHE, (waits, "earliest_promotion_ms"), Harm.LOSS),
+    "old master": (OLD_MASTER_RETURNS, (waits, "earliest_promotion_ms"), Harm.LOSS),
+    "link returns last": (LINK_RETURNS_LAST, (waits, "earliest_promotion_ms"), Harm.LOSS),
+    "pool": (DAYS["stranded clients"], (stranded_clients, "_may_disconnect"), Harm.NO_MASTER),
+    "stopped replica": (DAYS["no sooner with less data"], (waits, "earliest_promotion_ms"), Harm.LOSS),
     "broken link": (BROKEN_THEN_REBOOT, (positions, "missed_ms"), Harm.LOSS),
     "cache": (DAYS["lost cache"], (power_failures, "is_wiped"), Harm.NO_MASTER),
 }
@@ -37,16 +60,28 @@ def test_paired_days_find_an_injected_bug_with_all_random_numbers(row, monkeypat
     assert harm in judge_day(its_day, "default").repeated
 
 
+@pytest.mark.parametrize("its_day", [SAVED_CACHE, OLD_MASTER_RETURNS])
+def test_the_checker_finds_a_promotion_that_is_sooner_than_stocks(its_day, monkeypatch) -> None:
+    monkeypatch.setattr(waits, "earliest_promotion_ms", lambda *_: 0)
+    assert "property 49" in verdict_on(its_day).broken
+
+
+def test_a_late_replica_is_promoted_when_stock_would_if_the_master_stays_away() -> None:
+    verdict = verdict_on(day(fault(Kind.STOP, REPLICA, 1, 15), fault(Kind.DEATH, MASTER, 0), replicas=1))
+    assert verdict.is_writable and verdict.stock_ms > 120_000
+    assert not (verdict.is_slower or verdict.is_faster)
+
+
 def test_a_master_whose_shutdown_writes_its_first_dump_is_not_given_up() -> None:
     unsaved = evolve(BROKEN_THEN_REBOOT.options, persistence=("rdb",), dump_ms=3_600_000)
     verdict = verdict_on(evolve(BROKEN_THEN_REBOOT, options=unsaved))
     assert (verdict.is_writable, verdict.lost_ms) == (True, 0)
 
 
-def test_a_stale_replica_is_better_than_a_cache_that_has_exited() -> None:
+def test_a_stale_replica_replaces_a_cache_that_has_returned_empty() -> None:
     verdict = verdict_on(cache(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 60, 35), replicas=1))
     assert verdict.saved_ms > 60_000
-    assert verdict.is_faster
+    assert not verdict.is_slower
 
 
 def test_a_replica_that_has_fallen_back_to_an_old_dump_waits_for_a_stalled_master() -> None:

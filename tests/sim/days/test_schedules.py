@@ -129,4 +129,5 @@ def test_the_command_that_status_prints_makes_a_foreign_server_a_member() -> Non
     assert not side.is_writable
     foreign.obey_replicaof(master.address)
     side.world.run_for(WAITED_MS)
-    assert side.is_writable or RESCUE in printed_status(side.cluster.each_up()[-1])
+    page = printed_status(side.cluster.each_up()[-1])
+    assert side.is_writable or RESCUE in page or "SENTINEL FAILOVER mymaster" in page

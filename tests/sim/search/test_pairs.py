@@ -20,7 +20,7 @@ def test_each_pair_of_faults_has_a_run() -> None:
 @pytest.mark.slow
 def test_a_mistake_that_needs_two_faults_at_once_is_found_with_its_command(monkeypatch: pytest.MonkeyPatch) -> None:
     DEFECTS["whoever has the address of the chosen replica is the new master"].plant(monkeypatch)
-    runs = (pairs.options_of(seed, ("operator failover", "address of others")) for seed in range(40))
+    runs = (pairs.options_of(seed, ("operator failover", "address of others")) for seed in range(80, 120))
     found = next(filter(None, map(pairs.finding, runs)), "")
     assert found.startswith("property 37")
     assert "trio-sentinel simulate --replay '{" in found

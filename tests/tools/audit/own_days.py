@@ -130,12 +130,8 @@ DAYS = {
         BROKEN_LINK, FULL, script(_disconnect_sentinels, after_s=15), fault(Kind.MAXCLIENTS, MASTER, 40), replicas=1
     ),
     "only copy restored": day(BROKEN_LINK, script(_follow_nobody, after_s=70), replicas=1),
-    "wait for the master": day(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 30, 15), replicas=1),
-    "no wait after a common stop": day(fault(Kind.POWER_FAILURE, ALL, 1, 2, stays_off=MASTER), persistence=("rdb",)),
-    "late replica": _stopped_replica(30, 45),
-    "wait for a replica": cache(
-        BROKEN_LINK, fault(Kind.STALL, REPLICA, 30, 15, replica=1), fault(Kind.STOP, MASTER, 0)
-    ),
+    "no sooner with less data": _stopped_replica(30, 45),
+    "wait for a better server": day(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 30, 15), replicas=1),
     "failed promotion": day(_to_first_candidate(lambda server: server.kill()), DEATH),
     "restarted candidate": day(_to_first_candidate(_return_as_empty_master), DEATH),
     "immediate demotion": day(script(_crash_two_sentinels), fault(Kind.FAILOVER, MASTER, 15), pooled=True),

@@ -27,7 +27,7 @@ from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.servers import identity, imports
 from trio_sentinel.model.servers.comparison import replicas as comparison
-from trio_sentinel.model.servers.data import evidence, power_failures, ranking, restarts
+from trio_sentinel.model.servers.data import evidence, power_failures, ranking, restarts, waits
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.sim.fast import limits
 
@@ -108,21 +108,15 @@ RULES = {
     "age survives a restart": Rule(ranking.staleness, _own_age_only),
     "locked-out sentinels": Rule(is_turned_away, _always(False)),
     "only copy restored": Rule(ranking.has_the_only_data, _always(False)),
-    "wait for the master": Rule(
-        ranking._may_have_more, lambda found, s, master, *_: [one for one in found if one != master.address]
-    ),
-    "no wait after a common stop": Rule(power_failures.has_stopped_with_master, _always(False)),
-    "late replica": Rule(power_failures.is_late, _always(False)),
-    "wait for a replica": Rule(
-        ranking._may_have_more, lambda found, s, master, *_: [one for one in found if one == master.address]
-    ),
+    "no sooner with less data": Rule(waits.earliest_promotion_ms, _always(0)),
+    "wait for a better server": Rule(waits._likely_to_have_more, _always([])),
     "failed promotion": Rule(failover._await_promotion, _stock_patience),
     "restarted candidate": Rule(identity.run_id_changed, _always(False)),
     # Other servers, and clients
     "immediate demotion": Rule(react._may_demote, _always(False)),
     "demotion on return": Rule(topology._was_replaced, _always(False)),
     "demotion above maxmemory": Rule(limits.commands_of, _only_transaction),
-    "stranded clients": Rule(stranded_clients._refused_writes, _always(0)),
+    "stranded clients": Rule(stranded_clients._may_disconnect, _always(False)),
     "silent link": Rule(silent_links._is_worth_closing, _always(False)),
     "chained replica": Rule(topology._follows_a_replica, _always(False)),
     "outdated file": Rule(topology._upstream_of, _always(None)),

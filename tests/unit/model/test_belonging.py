@@ -232,7 +232,8 @@ def test_sentinel_that_was_started_again_hears_the_members_that_it_knows_first()
     assert not kit.hear(theirs(NAME, THEIR_MASTER, on=MASTER)).events, "it is not known yet who the new master is"
     kit.lose(R1)
     kit.wait(10_000)
-    assert kit.hear(theirs(NAME, THEIR_MASTER, on=MASTER)).has(e.MasterSwitched), "no member is left"
+    assert kit.hear(theirs(NAME, THEIR_MASTER, on=MASTER)).has(e.PeerFound), "no member is left"
+    assert kit.info(MASTER, replica_info(THEIR_MASTER, run_id=kit.master.replicas[MASTER].run_id)).has(e.MasterSwitched)
 
 
 def off_while(kit: Given, reading: InfoReading) -> None:

@@ -154,9 +154,9 @@ def test_a_master_that_is_a_replica_is_an_outage_and_neither_a_split_brain_nor_a
 
 @pytest.mark.parametrize(
     ("counts", "disconnections"),
-    [([7] * 99, [0]), ([None] * 99, [1]), ([0] * 14 + [1] * 85, [1]), (range(99), range(3, 12))],
+    [([7] * 99, [1]), ([None] * 99, [1]), ([0] * 14 + [1] * 85, [2]), (range(99), range(3, 12))],
 )
-def test_the_clients_of_a_replaced_master_are_disconnected_while_they_write(
+def test_the_clients_of_a_replaced_master_are_disconnected_once_and_while_they_write(
     counts, disconnections, monkeypatch
 ) -> None:
     refused = iter(counts)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.sim.test_durable import cut, deployment, report, servers
 from tests.unit.model import test_outage
-from tests.unit.model.given import MASTER, P1, R1, R2, given
+from tests.unit.model.given import DOWN_AFTER_MS, MASTER, P1, R1, R2, given
 from tests.unit.model.test_reasons import SITUATIONS
 from tests.unit.model.test_standing_orders import pause
 from trio_sentinel.cli.client.access import CRITICAL
@@ -163,10 +163,21 @@ def test_a_sentinel_whose_connections_end_with_the_proof_is_not_called_down() ->
     assert diagnosis(kit).cause.code == Code.SENTINEL_UNPROVEN.code
 
 
-def test_in_the_default_mode_the_replicas_are_started_before_the_master() -> None:
-    """It may come back empty."""
+def test_the_master_is_started_before_replicas_that_have_exited() -> None:
+    """They would not be promoted before the next attempt of stock."""
     found = diagnosis(test_outage.outage(test_outage.lose_replicas))
-    assert (str(R1) in found.step, str(MASTER) in found.step) == (True, False)
+    assert (str(R1) in found.step, str(MASTER) in found.step) == (False, True)
+
+
+def test_replicas_that_may_still_run_in_sync_are_brought_back_before_the_master() -> None:
+    """It may come back empty."""
+    kit = given()
+    kit.agree()
+    for server in kit.servers.values():
+        server.silent()
+    kit.wait(DOWN_AFTER_MS + 8000)
+    found = diagnosis(kit)
+    assert (R1.host in found.step, MASTER.host in found.step) == (True, False)
     assert found.fallback == Step.ELSE_START_MASTER.text.format(address=MASTER)
 
 

@@ -145,3 +145,12 @@ def test_links_are_closed_on_both_channels_when_a_name_has_led_to_a_replica() ->
         in heard.effects
     )
     assert heard.all(fx.OpenLink)[-1].channel in Channel
+
+
+def test_a_name_is_looked_up_again_while_an_attempt_hangs() -> None:
+    kit = watched()
+    live(kit, a=MASTER_INFO)
+    kit.muted.add(fx.OpenLink)
+    kit.hear(*(i.LinkLost(ServerLink(NAME, NAMED), channel, "reset") for channel in Channel))
+    heard = kit.wait(5500)
+    assert (len(heard.all(fx.OpenLink)), len(heard.all(fx.ResolveName))) in ((0, 5), (1, 6))

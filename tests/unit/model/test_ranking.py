@@ -506,7 +506,7 @@ def test_more_data_from_a_file_do_not_come_before_those_of_a_replica_that_had_a_
     kit.restart()
     started = {"master_link_up": False, "master_link_down_ms": -1000, "uptime_ms": 20_000}
     kit.info(R1, replica_info(replid="lost", repl_offset=9000, keys=20, **started))
-    kit.info(R2, replica_info(replid="new", repl_offset=50, keys=5, master_link_up=False, master_link_down_ms=10_000))
+    kit.info(R2, replica_info(replid="new", repl_offset=50, keys=5, master_link_up=False, master_link_down_ms=1000))
     assert ranking(kit)[0] == R2
 
 

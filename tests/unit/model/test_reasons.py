@@ -145,6 +145,15 @@ def the_disk_does_not_answer() -> Given:
 
 
 @situation(
+    Code.DISK_FULL,
+    "sentinel: The disk of the configuration file is full. This sentinel still votes, in the space that it has "
+    "reserved",
+)
+def saves_use_the_reserved_space() -> Given:
+    return host_lacks(HostProblemKind.DISK_FULL)
+
+
+@situation(
     Code.REPLACED,
     "sentinel: The configuration file was replaced outside this container, which still sees the old one. "
     "A restart will load the new file and lose the votes and servers saved here",

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import errno
-import os
 import secrets
 import shutil
 import time
@@ -76,9 +74,10 @@ def doctor(words: Sequence[str]) -> int:
     examined = trio.run(examine, checked, given.timeout, reader)
     told = {finding.text for finding in examined}
     findings = list(dict.fromkeys([*(one for one in _about_file(checked) if one.text not in told), *examined]))
+    levels = {finding.level for finding in findings}
+    findings += _about_peers(checked)  # it applies to every usual file, so scripts must not fail on it
     document = {"file": checked.path, "verdict": checked.verdict, "findings": findings}
     tell(given, document, lambda: _page(checked, findings))
-    levels = {finding.level for finding in findings}
     return CRITICAL if "problem" in levels else WARNING if "warning" in levels else GOOD
 
 
@@ -95,6 +94,17 @@ def _about_file(checked: Checked) -> Iterator[Finding]:
         yield from _save(checked)
 
 
+def _about_peers(checked: Checked) -> Iterator[Finding]:
+    """What a client that may publish on a server can still do (docs/security.md)."""
+    if checked.proofs is not None and checked.proofs.rules.required:
+        return
+    snapshot = checked.configuration.snapshot
+    _, password = snapshot.settings.peer_login(checked.configuration.directives.requirepass or None)
+    shared = next((one.name for one in snapshot.masters if password and one.settings.auth_pass == password), None)
+    reason = because(Code.OPEN_GOSSIP) if shared is None else because(Code.SHARED_PASSWORD, master=shared)
+    yield finding("warning", checked.path, reason)
+
+
 def _save(checked: Checked) -> Iterator[Finding]:
     """Save a copy next to the file as a sentinel would, and remove it. The file itself may be in use."""
     from trio_sentinel.adapters import disk
@@ -103,7 +113,7 @@ def _save(checked: Checked) -> Iterator[Finding]:
     assert path is not None
     usage = shutil.disk_usage(Path(path).parent) if Path(path).exists() else None
     if usage is not None and usage.total and not usage.free:  # root could still save, in the blocks reserved for it
-        yield finding("problem", path, because(Code.DISK, cause=os.strerror(errno.ENOSPC)))
+        yield finding("problem", path, because(Code.DISK_FULL))
         return
     copy = Path(f"{path}.doctor-{secrets.token_hex(6)}")
     begun_s = time.monotonic()

@@ -316,6 +316,8 @@ def _verdict(master: MasterReport) -> Text | None:
         is_temporary = all(one.code in TEMPORARY for one in failover.reasons)
         if found is not None and found.needs_operator and not (failover.possible or is_temporary):
             return say("Failover is blocked.", BAD)
+        if is_temporary and any(one.code == Code.AWAITS_DATA.code for one in failover.reasons):
+            return say("The failover waits for a server that may have more data.", BAD)
         is_due = is_temporary and failover.successor != master.address
         return say(f"It is about to be replaced{successor}", POOR) if is_due else None
     if not failover.possible:

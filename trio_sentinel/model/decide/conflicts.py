@@ -21,8 +21,9 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
-from trio_sentinel.model.inputs import CatchUpAsked
+from trio_sentinel.model.inputs import CatchUpAsked, HelloHeard
 from trio_sentinel.model.majorities import is_majority
+from trio_sentinel.model.peers import hints
 from trio_sentinel.model.peers.trust import HIGH_EPOCH
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -46,9 +47,10 @@ def contradicts(s: Situation, master: Master, hello: Hello) -> bool:
     return not s.state.same_address(hello.named, master.current_address)
 
 
-def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
-    """Take the next epoch for the better of this sentinel's master and the one that `hello` names: it works, else more
+def settle(s: Situation, heard: HelloHeard, switch: Switch) -> Iterator[Event]:
+    """Take the next epoch for the better of this sentinel's master and the one that a hello names: it works, else more
     sentinels name it, else its address decides. A server that replicates from the other one never wins."""
+    hello = heard.hello
     master, epoch, other = s.state.masters.get(hello.master), s.state.current_epoch + 1, hello.named
     if master is None or hello.run_id not in master.peers or not contradicts(s, master, hello):
         return
@@ -67,7 +69,7 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
         if not is_its_replica and (is_majority(mine[1], master.voters) or periods >= SPOKEN_PERIODS):
             yield EpochRaised(epoch=epoch, subject=subject)
             yield ConfigEpochAdopted(subject=subject, epoch=epoch)
-    elif periods >= GIVEN_PERIODS:
+    elif periods >= GIVEN_PERIODS and hints.is_confirmed(s, master, heard):
         yield EpochRaised(epoch=epoch, subject=subject)
         by = s.state.subject_of_peer(master, hello.run_id, Address(hello.host, hello.port))
         yield switch(s, master, other, epoch, by)

@@ -28,7 +28,7 @@ from trio_sentinel.model.observations import NEVER_MS, Opinion
 from trio_sentinel.model.peers import candidacy, silence, trust
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.servers import role_changes, selection
-from trio_sentinel.model.servers.data.ranking import awaited
+from trio_sentinel.model.servers.data.waits import awaited
 from trio_sentinel.model.servers.durable import choice, membership
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation

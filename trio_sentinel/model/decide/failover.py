@@ -30,14 +30,8 @@ from trio_sentinel.model.events import (
 from trio_sentinel.model.observations import NEVER_MS, lag_bytes
 from trio_sentinel.model.reasons.reason import Reason
 from trio_sentinel.model.servers import identity, overwrites, role_changes
-from trio_sentinel.model.servers.data import evidence, restarts
-from trio_sentinel.model.servers.data.ranking import (
-    Ranking,
-    awaited,
-    has_the_only_data,
-    is_ready_soon,
-    replicates_elsewhere,
-)
+from trio_sentinel.model.servers.data import evidence, restarts, waits
+from trio_sentinel.model.servers.data.ranking import Ranking, has_the_only_data, is_ready_soon, replicates_elsewhere
 from trio_sentinel.model.servers.durable import fence, lockout, membership
 from trio_sentinel.model.servers.selection import Purpose, purpose_of, select
 from trio_sentinel.model.situation import Situation
@@ -154,8 +148,9 @@ def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
     """Why the best replica is not promoted automatically, by what its newest INFO shows; empty if it is."""
     if restarts.serves_unverified(s, master) and not evidence.is_ahead(s, master, master.replicas[best]):
         return f"{best} has no more data than the restarted master"
-    better = awaited(s, master)
-    return "" if better is None else f"{better[0]} may have more data than {best}, and may be back shortly"
+    is_early = s.now_ms < waits.earliest_promotion_ms(s, master, master.replicas[best])
+    better = master.address if is_early else next(iter(waits.awaited(s, master) or ()), None)
+    return "" if better is None else f"{better} may have more data than {best}, and may be back shortly"
 
 
 def _without_replica(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> Iterator[Event]:

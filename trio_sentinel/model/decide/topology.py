@@ -28,9 +28,10 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
+from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.majorities import is_majority, votes_to_block
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.peers import trust
+from trio_sentinel.model.peers import hints, trust
 from trio_sentinel.model.peers.candidacy import is_candidate
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.records.ledger import ancestry
@@ -46,7 +47,7 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
     WaitingForVotes,
 )
-from trio_sentinel.model.values import Address, Hello, InfoReading, Millis, Proof, Role, RunId, Subject, is_ip
+from trio_sentinel.model.values import Address, Hello, InfoReading, Millis, Role, RunId, Subject, is_ip
 
 MAX_REPLICAS = 1024
 MAX_PEERS = 512
@@ -343,8 +344,9 @@ def hear_pong(s: Situation, master: Master, text: str) -> Iterator[Event]:
 # ---------------------------------------------------------------- hello
 
 
-def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iterator[Event]:
+def hear_hello(s: Situation, heard: HelloHeard, switch: Switch) -> Iterator[Event]:
     """What a hello means, step by step (protocol/monitoring.md 6.2); also in TILT (Q20)."""
+    hello, proof = heard.hello, heard.proof
     master = s.state.masters.get(hello.master)
     if master is None or hello.run_id == s.state.my_id:  # property 28; defect Q10
         return
@@ -365,7 +367,7 @@ def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iter
         yield from _peer_moves(s, master, hello.run_id, address)
     told = max(hello.current_epoch, hello.config_epoch)  # rule R5
     yield from trust.raised(s.state, told, s.state.subject_of_master(master), s.now_ms)
-    if trust.may_be_old(s.state, master, hello.config_epoch, proof):
+    if trust.may_be_old(s.state, master, hello.config_epoch, proof) or not hints.is_confirmed(s, master, heard):
         return
     if master.config_epoch < hello.config_epoch <= trust.credible_epoch(s.state, told, s.now_ms):
         yield from _newer_configuration(s, master, hello, switch)

@@ -20,7 +20,8 @@ from trio_sentinel.model.reasons.reason import (
     with_drain,
 )
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers.data.ranking import Ranking, awaited, has_the_only_data
+from trio_sentinel.model.servers.data.ranking import Ranking, has_the_only_data
+from trio_sentinel.model.servers.data.waits import awaited
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.servers.problems import locked_out
 from trio_sentinel.model.situation import Situation

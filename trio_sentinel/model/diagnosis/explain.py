@@ -23,7 +23,7 @@ from trio_sentinel.model.values import Address, Millis, RunId
 
 IN_PASSING = frozenset(
     code.value for code in (Code.SCRIPT, Code.SERVICE, Code.REPLACED, Code.WRONG_PASSWORD, Code.PASSWORD_MISSING)
-) | {Code.OPTIONAL_SERVICE.value}
+) | {Code.OPTIONAL_SERVICE.value, Code.DISK_FULL.value}
 """Problems of this sentinel that do not keep it from a failover. A master that refuses its login even causes one."""
 
 

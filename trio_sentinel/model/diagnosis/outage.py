@@ -22,8 +22,9 @@ from trio_sentinel.model.reasons.wording import Phrase, Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.comparison.replicas import profile_of
-from trio_sentinel.model.servers.data import positions, power_failures
-from trio_sentinel.model.servers.data.ranking import FAR_BEHIND_MS, awaited
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.data.ranking import staleness
+from trio_sentinel.model.servers.data.waits import awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
 from trio_sentinel.model.servers.overrides import active, drain_of
 from trio_sentinel.model.servers.selection import Purpose, ranking_for
@@ -248,7 +249,7 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     can_rescue = rescue.is_needed(s, master)
     if (drain := _drain_in_the_way(s, master)) is not None:
         return diagnosis(cause, joined([step(Step.RETURN, machine=drain.machine), *resume]))
-    if master.address in away and _is_far_ahead(s, master):
+    if master.address in away and _comes_first(s, master, away):
         fallback = joined(
             [step(Step.ELSE_RESCUE if can_rescue else Step.ELSE_START_REPLICA, master=master.name), *resume]
         )
@@ -277,12 +278,16 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     return from_hint(cause)
 
 
-def _is_far_ahead(s: Situation, master: Master) -> bool:
-    """Whether the master may still have writes that every replica is known to have missed."""
-    if s.confirmations(master) or power_failures.is_wiped(master, s.server(master)):
+def _comes_first(s: Situation, master: Master, away: Sequence[Address]) -> bool:
+    """Whether to bring back the master before the replicas that are away. Only one that may still run in sync could
+    replace it without a wait (``servers/data/waits.py``)."""
+    absent = (one for one in master.replicas.values() if one.address in away)
+    replicas = [one for one in absent if not s.server(master, one.address).foreign_reason]
+    running = (one for one in replicas if not s.server(master, one.address).has_exited)
+    is_behind = (staleness(s, master, one) is not None for one in master.replicas.values())
+    if s.confirmations(master) or any(positions.is_in_sync(s, master, one) for one in running):
         return False
-    missed_ms = (positions.missed_ms(s, master, s.server(master, one)) for one in master.replicas)
-    return min(missed_ms, default=0) > FAR_BEHIND_MS
+    return bool(replicas) or any(is_behind)
 
 
 def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) -> Diagnosis:

@@ -92,11 +92,12 @@ def dial(
 ) -> Millis:
     """Open a connection if it is not open and it is time to try again; returns when to look again.
 
-    An attempt may hang, because no refusal arrives where packets are dropped. So after an attempt this is the first
-    moment at which ``close_silent_command`` or ``close_silent_pubsub`` may give it up.
+    An attempt may hang, because no refusal arrives where packets are dropped. So after an attempt this is no later than
+    the first moment at which ``close_silent_command`` or ``close_silent_pubsub`` may give it up.
     """
+    is_named = channel is Channel.COMMAND and not connection.open and not is_ip(observed.address.host)
     if connection.open or connection.opening:
-        return NEVER_MS
+        return _resolve(s, observed, effects) if is_named else NEVER_MS
     if observed.address.port == 0:
         observed.had_turn = True  # it is unreachable
         return NEVER_MS
@@ -110,10 +111,21 @@ def dial(
         return due_ms
     connection.opening = True
     connection.wanted_at_ms = s.now_ms
-    if channel is Channel.COMMAND and not is_ip(observed.address.host):
-        effects.append(ResolveName(observed.address.host))
+    look_ms = _resolve(s, observed, effects, now=True) if is_named else NEVER_MS
     effects.append(OpenLink(observed.link, observed.address, channel))
-    return s.now_ms + s.state.timing.min_link_reconnect_period_ms + 1
+    return min(look_ms, s.now_ms + s.state.timing.min_link_reconnect_period_ms + 1)
+
+
+def _resolve(
+    s: Situation, observed: ServerObservation | PeerObservation, effects: list[Effect], *, now: bool = False
+) -> Millis:
+    """Look up the host name for an attempt, and again while that hangs: a pod returns under a new address, and the old
+    one never answers. Returns when to do so next."""
+    connection, period_ms = observed.command, s.state.timing.ping_period_ms
+    if now or s.now_ms >= connection.resolved_at_ms + period_ms:
+        connection.resolved_at_ms = s.now_ms
+        effects.append(ResolveName(observed.address.host))
+    return connection.resolved_at_ms + period_ms
 
 
 def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:

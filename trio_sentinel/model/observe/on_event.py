@@ -26,7 +26,7 @@ from trio_sentinel.model.observe import links, pace
 from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
-from trio_sentinel.model.servers import role_changes
+from trio_sentinel.model.servers import role_changes, stock_attempts
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -243,6 +243,7 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
     restart_clocks(s, event.subject.master, but=promoted)
     follows = isinstance(event, e.MasterSwitched) and event.follows
     timer.followed, timer.followed_at_ms = (timer.followed + 1 if follows else 0), s.now_ms
+    timer.stock_attempt_at_ms = 0
     if isinstance(event, e.MasterSwitched) and event.only_in_file:
         lineage.forget_all(s, event.subject.master)
     if isinstance(event, e.MasterSwitched):
@@ -335,6 +336,25 @@ def _went_down(s: Situation, event: e.WentDown) -> Iterator[Effect]:
     master = s.state.masters[event.subject.master]
     if event.address == master.address and pace.is_crowd_down(s):
         pace.note_overload(s)
+    return iter(())
+
+
+def _came_back(s: Situation, event: e.CameBack) -> Iterator[Effect]:
+    master = s.state.masters[event.subject.master]
+    observed = s.server(master, event.address) if event.run_id is None else s.opinion(master, event.run_id)
+    observed.came_back_at_ms = s.now_ms
+    return iter(())
+
+
+def _agreed_down(s: Situation, event: e.AgreedDown) -> Iterator[Effect]:
+    master, timer = s.state.masters[event.subject.master], s.observations.masters[event.subject.master]
+    timer.stock_attempt_at_ms = max(timer.stock_attempt_at_ms, stock_attempts.marked_down_at_ms(s, master))
+    return iter(())
+
+
+def _no_longer_agreed(s: Situation, event: e.NoLongerAgreed) -> Iterator[Effect]:
+    master, timer = s.state.masters[event.subject.master], s.observations.masters[event.subject.master]
+    timer.stock_attempt_at_ms = stock_attempts.following(master, timer.stock_attempt_at_ms, s.now_ms)
     return iter(())
 
 
@@ -521,6 +541,9 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.PeerForgotten: _forgotten,
     e.ReplicaForgotten: _forgotten,
     e.WentDown: _went_down,
+    e.CameBack: _came_back,
+    e.AgreedDown: _agreed_down,
+    e.NoLongerAgreed: _no_longer_agreed,
     e.PromotionSeen: _promotion_seen,
     e.PromotionPublished: _promotion_published,
     e.SettingChanged: _setting_changed,

@@ -28,6 +28,10 @@ ATTACH: Final = "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_p
 _LOOPBACK: Final = "It is announced as {address}, a loopback address that other hosts cannot reach"
 _LOWER: Final = " on all sentinels: SENTINEL SET {master} quorum {majority}"
 _SEE_AS_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
+_AUTHENTICATE_PEERS: Final = (
+    "Set a secret under [peers] in sentinel.toml, or deny applications the channel __sentinel__:hello "
+    "(docs/security.md)"
+)
 _COPIED: Final = (
     "A sentinel.conf was copied after its first start. Stop one sentinel, remove its sentinel myid line, and restart "
     "it")
@@ -71,6 +75,9 @@ class Code(enum.Enum):
     DISK_SILENT = ("disk-silent",
         "The disk is not responding, so this sentinel cannot vote or start a failover",
         "Check the disk or file server that holds the configuration file")
+    DISK_FULL = ("disk-full",
+        "The disk of the configuration file is full. This sentinel still votes, in the space that it has reserved",
+        "Free space on that disk")
     REPLACED = ("replaced",
         "The configuration file was replaced outside this container, which still sees the old one. A restart will load "
         "the new file and lose the votes and servers saved here",
@@ -794,6 +801,12 @@ class Code(enum.Enum):
     OTHER_SECRET = ("unproven/doctor",
         "It did not authenticate with this file's shared secret, so no password was sent to it",
         "If it is yours, give it the same secret, or add its address to 'admit'")
+    OPEN_GOSSIP = ("no-peer-authentication",
+        "Peers are not authenticated. A client that may publish on a server can pose as a sentinel, block failovers, "
+        "and get any password that sentinels send to each other", _AUTHENTICATE_PEERS)
+    SHARED_PASSWORD = ("no-peer-authentication/password",
+        "Peers are not authenticated, and are sent the same password as the servers of {master}. A client that may "
+        "publish on a server can pose as a sentinel, and get it", _AUTHENTICATE_PEERS)
     NOT_RUNNING = ("not-running", "The local sentinel is not running", "")
     PEER_REACHED = ("peer-reached", "Reached in both directions", "")
     REACHED_FROM_HERE = ("peer-reached/from-here", "Reached from here")

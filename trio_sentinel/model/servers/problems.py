@@ -31,6 +31,7 @@ _OF_HOST: Final = {
     HostProblemKind.SERVICE: Code.SERVICE,
     HostProblemKind.OPTIONAL_SERVICE: Code.OPTIONAL_SERVICE,
     HostProblemKind.DISK: Code.DISK_SILENT,
+    HostProblemKind.DISK_FULL: Code.DISK_FULL,
     HostProblemKind.REPLACED: Code.REPLACED,
     HostProblemKind.DESCRIPTORS: Code.DESCRIPTORS,
 }

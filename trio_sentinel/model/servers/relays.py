@@ -42,8 +42,27 @@ def passing(s: Situation, master: Master) -> tuple[Address, ...]:
     return tuple([one.address for one in servers if one.relay is not None and one.relay.answer is RelayAnswer.USABLE])
 
 
+def in_use(s: Situation, master: Master) -> tuple[Address, ...]:
+    """The servers whose relays have reported clients on other hosts, although no probe comes from there."""
+    servers = s.observations.masters[master.name].servers.values()
+    return tuple([one.address for one in servers if one.relay is not None and one.relay.is_in_use])
+
+
 def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
-    """The sentinels that are up, and whose probes a server's relay fails."""
+    """The sentinels that are up, and whose probes a server's relay fails, unless that says nothing about clients."""
+    found = _failed_probes(s, master, address)
+    return [] if found and _is_open_only_to_clients(s, master) else found
+
+
+def _is_open_only_to_clients(s: Situation, master: Master) -> bool:
+    """Whether a firewall keeps the sentinels from every relay, and lets clients use the master's."""
+    has_clients = master.address in in_use(s, master)
+    if not (has_clients or s.peers_listing(master, master.address, lambda told: told.used_relays)):
+        return False
+    return all(one.s_down or _failed_probes(s, master, one.address) for one in master.replicas.values())
+
+
+def _failed_probes(s: Situation, master: Master, address: Address) -> list[RunId]:
     if (relay := s.server(master, address).relay) is None:
         return []
     found = s.peers_listing(master, address, lambda told: told.bad_relays)

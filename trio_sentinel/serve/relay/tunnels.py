@@ -11,6 +11,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -33,6 +34,8 @@ TOTAL_BYTES: Final = 64 * 1024 * 1024
 FIRST_BYTES_S: Final = 1.0
 WARN_S: Final = 60.0
 """Without a local port or a file descriptor, every new client fails. That is logged this often."""
+UNPROBED_S, USED_S = 1.5, 60.0
+"""Each sentinel probes once a second. A pool of connections may be idle for a while."""
 SWEEP_S: Final = 1.0
 """How often to look for clients that have disconnected while their request is held back."""
 
@@ -63,6 +66,11 @@ class Tunnel:
     """... and how many of them await a barrier."""
     _is_server_gone: bool = False
     _may_be_probe: bool = True
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether the client is on another host."""
+        return self._client.remote_host != self._client.local_host and not is_loopback(self._client.remote_host)
 
     def start(self) -> Handler:
         """The handler of the client's connection."""
@@ -98,7 +106,7 @@ class Tunnel:
             if self._server.unsent:
                 self._client.pause()
         elif self._may_be_probe and data == relay_probe.REQUEST:
-            self._client.send(self._all.answer_probe())
+            self._client.send(self._all.answer(self))
             self.close()
         else:
             self._request += data
@@ -214,6 +222,11 @@ class Tunnels:
     """Replies for the barrier in flight; None if there is none."""
     _sent_at_s: float = 0.0
     _sweep_at_s: float = 0.0
+    _served: Tunnel | None = None
+    """The last client that got a reply since the last probe."""
+    _used_at_s: float = -math.inf
+    _probed_at_s: float = -math.inf
+    """When a client and a sentinel on another host were last seen."""
     _idle: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
 
     def accept(self, client: Transport) -> Handler:
@@ -224,6 +237,15 @@ class Tunnels:
             tunnel.close()  # forwarded by NAT. The server would take it for a local client
         self._reactor.call_later(tunnel.count_as_client, FIRST_BYTES_S)
         return tunnel.start()
+
+    def answer(self, probe: Tunnel) -> bytes:
+        """The reply to a probe. The sentinel on this host learns whether only clients pass the firewall."""
+        now_s, reply, served = trio.current_time(), self.answer_probe(), self._served
+        self._served = None
+        self._used_at_s = now_s if served is not None and served.is_remote else self._used_at_s
+        self._probed_at_s = now_s if probe.is_remote else self._probed_at_s
+        has_only_clients = now_s - self._probed_at_s > UNPROBED_S and now_s - self._used_at_s <= USED_S
+        return relay_probe.IN_USE if reply == relay_probe.USABLE and has_only_clients else reply
 
     def add(self, tunnel: Tunnel) -> None:
         """Connect a client to the server, or let it wait."""
@@ -264,6 +286,7 @@ class Tunnels:
         """Keep a reply for the next barrier. That waits for the sockets that are ready, so that it covers more."""
         if not self._held and self._covered is None:
             self._reactor.when_idle(self._begin_planned)
+        self._served = tunnel
         self._held.setdefault(tunnel, []).append(data)
 
     def _begin_planned(self) -> None:

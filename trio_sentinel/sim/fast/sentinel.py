@@ -603,8 +603,10 @@ class SimSentinel:
         if server is not None and server.up and self.network.connects(self.address.host, server.address.host):
             answer = server.relay_faults.get(self.address.host, RelayAnswer.USABLE)
         if connection is not None:
+            is_in_use = server is not None and server.has_relay_clients and answer is RelayAnswer.USABLE
+            probed = i.RelayProbed(effect.link, answer, is_in_use)
             delay_ms = FAILING_MS if answer in (RelayAnswer.SILENT, RelayAnswer.UNREACHABLE) else 0
-            self.world.after(delay_ms, self.hear, connection, i.RelayProbed(effect.link, answer))
+            self.world.after(delay_ms, self.hear, connection, probed)
 
     def _try_connection(self, effect: fx.ReadUsers) -> None:
         """The servers have no users, and a success is news only after a failure."""

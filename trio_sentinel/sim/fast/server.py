@@ -80,6 +80,8 @@ class FakeServer(Node):
     """``min-replicas-max-lag``"""
     relay_faults: dict[str, RelayAnswer] = Factory(dict)
     """What these hosts get from its relay, if the sentinels know of one. For all others it is usable."""
+    has_relay_clients: bool = False
+    """Whether its relay reports clients on other hosts, and no probes from there."""
     template: str = "{title}"
     """``proc-title-template``, without the note of ``serve``."""
     saved_settings: dict[str, str] | None = None

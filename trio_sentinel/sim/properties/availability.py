@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Final
 
 from attrs import frozen
 
-from trio_sentinel.model.events import MasterMonitored
+from trio_sentinel.model.events import AgreedDown, MasterMonitored
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
-from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS
+from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS, watches_since_ms
 from trio_sentinel.sim.properties.recognition import looks_foreign
 from trio_sentinel.sim.properties.records import kept_line, past_world_ms
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
@@ -29,6 +29,8 @@ REPLACED_MS: Final = 30_000
 DATA_WAIT_MS: Final = 20_000
 """How much longer that may take while a server that cannot be promoted may have the newest data."""
 ROUNDING_MS: Final = 1000
+RECONNECT_MS: Final = 12_000
+"""How long a sentinel, or stock in its place, may need to reach a server that has started."""
 MIGRATING: Final = "the master replicates from a server that the sentinels' files do not list"
 SLOW_SAVE_MS: Final = 1000
 """A sentinel whose saves take longer, apart from their fsyncs, does not count as one that works."""
@@ -111,7 +113,7 @@ class Availability:
         waited_ms = now_ms - gap.since_ms
         text = f"{name} has had no writable master for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
         limit_ms = down_after_ms + REPLACED_MS + (DATA_WAIT_MS if self.may_wait_for_data(name, usable) else 0)
-        limit_ms += max(_pause_ms(one, name, usable) for one in deciding)
+        limit_ms += max(_pause_ms(one, name, usable, gap) for one in deciding)
         limit_ms += FAILOVER_FSYNCS * max(one.hardware.fsync_ms for one in self.cluster.servers.values())
         require(waited_ms <= limit_ms, 35, text)
 
@@ -259,9 +261,11 @@ def may_be_migrating(cluster: Cluster, name: str) -> bool:
 
 
 def _missed_ms(sentinel: SimSentinel, name: str, replica: FakeServer) -> int:
-    """For how long the master of this sentinel has outlived the link of a replica. INFO has whole seconds."""
+    """For how long the master of this sentinel has outlived the link of a replica, or may have, before the sentinel
+    began to watch. INFO has whole seconds."""
     master = sentinel.cluster.servers.get(sentinel.engine.state.masters[name].address)
-    return 0 if master is None else master.current_at_ms - replica.current_at_ms + ROUNDING_MS
+    began_ms = past_world_ms(sentinel, sentinel.engine.observations.masters[name].since_ms) * (not replica.never_linked)
+    return 0 if master is None else max(master.current_at_ms, began_ms) - replica.current_at_ms + ROUNDING_MS
 
 
 def is_stale(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
@@ -271,11 +275,19 @@ def is_stale(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
     return _missed_ms(sentinel, name, replica) > limit_ms and not sentinel.cluster.extras.confirmations(name)
 
 
-def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address]) -> int:
-    """Redis Sentinel's pause after an attempt, if the replicas have all restarted and are far behind."""
-    replicas = (sentinel.cluster.servers[address] for address in usable)
-    are_behind = all(one.never_linked and _missed_ms(sentinel, name, one) > FAR_BEHIND_MS for one in replicas)
-    return 2 * sentinel.engine.state.masters[name].settings.failover_timeout_ms if are_behind else 0
+def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address], gap: Gap) -> int:
+    """Redis Sentinel's pause, if no replica has had its link until the master failed, and the quorum had agreed before
+    a failover became possible (49)."""
+    cluster, replicas = sentinel.cluster, [sentinel.cluster.servers[address] for address in usable]
+    if cluster.extras.confirmations(name):
+        return 0
+    if not all(one.never_linked or _missed_ms(sentinel, name, one) > 2 * ROUNDING_MS for one in replicas):
+        return 0
+    since_ms = watches_since_ms(cluster, sentinel, name)
+    agreed = (one for one in cluster.event_log if one.who == sentinel.name and isinstance(one.event, AgreedDown))
+    possible_at_ms = max(gap.since_ms + ROUNDING_MS, *(one.started_at_ms + RECONNECT_MS for one in replicas))
+    is_late = any(since_ms <= one.at_ms <= possible_at_ms for one in agreed)
+    return 2 * sentinel.engine.state.masters[name].settings.failover_timeout_ms * is_late
 
 
 def _knows(sentinel: SimSentinel, name: str, address: Address) -> bool:

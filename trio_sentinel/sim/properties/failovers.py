@@ -1,5 +1,5 @@
-"""A failover from the choice of the replica to the switch, and later corrections of replicas: properties 13 to 18, 20
-and 21. Nothing of it happens in TILT (25)."""
+"""A failover from the choice of the replica to the switch, and later corrections of replicas: properties 13 to 18, 20,
+21 and 49. Nothing of it happens in TILT (25)."""
 
 from __future__ import annotations
 
@@ -22,12 +22,15 @@ from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, req
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line, past_world_ms
 
 if TYPE_CHECKING:
+    from trio_sentinel.sim.fast.cluster import Cluster
     from trio_sentinel.sim.fast.sentinel import SimSentinel
 
 CUT_OFF_MS: Final = 300_000
 """A replica that had no link to its master for longer than this when that died may not be promoted by itself."""
 FAR_BEHIND_MS: Final = 10_000
 """A restarted replica that has missed no more than this is never stale."""
+ROUGHLY_MS: Final = 2000
+"""INFO has whole seconds, and stock pings once a second."""
 BY_OPERATOR: Final = "an operator chose the replica, or forced the failover"
 SEEN_MS: Final = 1000
 """A server that became a master less than this ago may have been promoted by the newest leader."""
@@ -62,6 +65,51 @@ def _replica_selected(
         is_forced = running is not None and running.mode is not FailoverMode.AUTOMATIC and master.s_down
         text = f"{sentinel.name} selected a stale replica, which has missed the writes of {missed_ms} ms"
         require_unless(BY_OPERATOR if is_forced else None, missed_ms <= limit_ms, 16, text)
+        if running is not None and running.mode is FailoverMode.AUTOMATIC:
+            lacks_writes = _lacks_writes(history, sentinel, master, event)
+            early_ms = _sooner_than_stock_ms(history, sentinel, master) if lacks_writes else 0
+            text = f"{sentinel.name} selected a server that lacks writes, {early_ms} ms sooner than stock would have"
+            require(early_ms <= ROUGHLY_MS, 49, text)
+
+
+def _lacks_writes(history: History, sentinel: SimSentinel, master: Master, event: e.ReplicaSelected) -> bool:
+    """Whether a server without a link since its start lacks writes that the master still has. A master that has
+    restarted and answered since was compared with it, which property 45 judges."""
+    cluster = history.cluster
+    old, new, meter = cluster.servers.get(master.address), cluster.servers.get(event.address), cluster.network.meter
+    if old is None or new is None or meter is None or new.life == 1 or not new.never_linked:
+        return False
+    pong_ms = sentinel.pongs.get(master.link())
+    has_answered = pong_ms is not None and past_world_ms(sentinel, pong_ms) >= old.started_at_ms
+    is_compared = old.up and old.life > 1 and has_answered and master.s_down and not old.frozen
+    return bool(meter.only_on(old, new)) and master.role is Role.MASTER and not is_compared
+
+
+def _sooner_than_stock_ms(history: History, sentinel: SimSentinel, master: Master) -> int:
+    """How long until stock could promote any replica, if the master has been silent since its last PONG. It tries when
+    the quorum agrees, and pauses if no replica runs by then."""
+    cluster, settings, pong_ms = history.cluster, master.settings, sentinel.pongs.get(master.link())
+    silent_ms = (
+        past_world_ms(sentinel, pong_ms) if pong_ms is not None else watches_since_ms(cluster, sentinel, master.name)
+    )
+    agreed_ms = past_world_ms(sentinel, master.o_down_since_ms or 0)
+    if (master.s_down_since_ms or 0) <= (pong_ms or 0) or not master.o_down:
+        return 0
+    attempt_ms = max(agreed_ms, silent_ms + settings.down_after_ms)
+    replicas = (cluster.servers[one] for one in master.replicas if one in cluster.servers)
+    is_late = all(not one.up or one.started_at_ms > attempt_ms + ROUGHLY_MS for one in replicas)
+    return attempt_ms + 2 * settings.failover_timeout_ms * is_late - cluster.world.now_ms
+
+
+def watches_since_ms(cluster: Cluster, sentinel: SimSentinel, name: str) -> int:
+    """When a sentinel started, or last got another master."""
+    own = (one for one in cluster.event_log if one.who == sentinel.name)
+    return max(
+        one.at_ms
+        for one in own
+        if isinstance(one.event, e.MasterMonitored | e.MasterReset | e.MasterSwitched)
+        if one.event.subject.master == name
+    )
 
 
 def _missed_ms(history: History, sentinel: SimSentinel, master: Master, address: Address) -> int:
@@ -73,14 +121,8 @@ def _missed_ms(history: History, sentinel: SimSentinel, master: Master, address:
         return 0
     if old.life > 1 and not old.data.contains(replica.data):
         return 0
-    own = (one for one in cluster.event_log if one.who == sentinel.name)
-    began_ms = max(
-        one.at_ms
-        for one in own
-        if isinstance(one.event, e.MasterMonitored | e.MasterReset | e.MasterSwitched)
-        if one.event.subject.master == master.name
-    )
-    since_ms, until_ms = max(began_ms, replica.current_at_ms), past_world_ms(sentinel, pong_ms)
+    since_ms = max(watches_since_ms(cluster, sentinel, master.name), replica.current_at_ms)
+    until_ms = past_world_ms(sentinel, pong_ms)
     return 1000 * len({one.at_ms // 1000 for one in meter.only_on(old, replica) if since_ms <= one.at_ms <= until_ms})
 
 

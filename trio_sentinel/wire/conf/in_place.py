@@ -5,7 +5,7 @@ A file that is mounted alone into a container is such a file. A save has three s
 1. The whole new content goes after the current one, as comment lines (the journal). From here on the new content
    counts.
 2. The new content is written from the start of the file, with line ends up to the journal.
-3. The file is cut after the new content.
+3. The file is cut after the new content. On a full disk the rest is zeroed instead, which keeps its blocks.
 
 `content_of` reads such a file after a crash. Another program that reads it sees comments, but in the middle of step 2 a
 mix of old and new lines above them.
@@ -57,6 +57,14 @@ def steps_to_write(present: bytes, content: bytes) -> tuple[Step, ...]:
         Write(0, content.ljust(end, b"\n")),
         Truncate(len(content)),
     )
+
+
+def steps_within(present: bytes, content: bytes) -> tuple[Step, ...]:
+    """As `steps_to_write`, but no block is given back: another process could take it before the next save. Zeros are
+    what a power failure can leave of a journal, so they need no other reading."""
+    *first, journal, rewrite, _ = steps_to_write(present.rstrip(b"\0"), content)
+    assert isinstance(journal, Write)
+    return *first, journal, rewrite, Write(len(content), bytes(journal.offset + len(journal.data) - len(content)))
 
 
 def applied(present: bytes, step: Step) -> bytes:

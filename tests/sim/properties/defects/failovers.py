@@ -16,7 +16,7 @@ from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe import links
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.servers import identity, selection
-from trio_sentinel.model.servers.data import ranking
+from trio_sentinel.model.servers.data import ranking, waits
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -53,6 +53,8 @@ def _filter_forgotten(code: Code) -> Callable[[Patch], None]:
 
         patch.setattr(ranking, "disqualified", planted)
         patch.setattr(selection, "disqualified", planted)
+        if code is Code.CUT_OFF:  # the second line of defence
+            patch.setattr(waits, "staleness", lambda s, master, replica: None)
 
     return plant
 

@@ -57,4 +57,5 @@ def without_assertions(patch: Patch) -> None:
     """Switch off the assertions of the engine, so that the checkers must find the mistake."""
     patch.setattr(engine, "check_state", lambda state, master: None)
     patch.setattr(engine, "check_parallel_syncs", lambda master: None)
+    patch.setattr(engine.waits, "check_selection", lambda s, master, address: None)
     patch.setattr(Marks, "check", lambda self, state, master: None)

@@ -23,8 +23,9 @@ def _older_configuration_adopted(patch: Patch) -> None:
     """A hello with a lower configuration epoch and another address is adopted."""
     hear = topology.hear_hello
 
-    def planted(s: Situation, hello: Any, proof: Any, switch: Any) -> Iterator[e.Event]:
-        yield from hear(s, hello, proof, switch)
+    def planted(s: Situation, heard: Any, switch: Any) -> Iterator[e.Event]:
+        hello = heard.hello
+        yield from hear(s, heard, switch)
         master = s.state.masters.get(hello.master)
         new = hello.named
         if master is not None and hello.config_epoch < master.config_epoch and new != master.address:
@@ -39,10 +40,11 @@ def _unknown_master_raises_epoch(patch: Patch) -> None:
     """A hello about an unknown master raises the current epoch."""
     hear = topology.hear_hello
 
-    def planted(s: Situation, hello: Any, proof: Any, switch: Any) -> Iterator[e.Event]:
+    def planted(s: Situation, heard: Any, switch: Any) -> Iterator[e.Event]:
+        hello = heard.hello
         if hello.master not in s.state.masters and hello.current_epoch > s.state.current_epoch:
             yield e.EpochRaised(epoch=hello.current_epoch, subject=None)
-        yield from hear(s, hello, proof, switch)
+        yield from hear(s, heard, switch)
 
     patch.setattr(topology, "hear_hello", planted)
     patch.setitem(PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
@@ -52,12 +54,13 @@ def _own_hello_makes_a_peer(patch: Patch) -> None:
     """The sentinel's own hello creates a peer (defect Q10)."""
     hear = topology.hear_hello
 
-    def planted(s: Situation, hello: Any, proof: Any, switch: Any) -> Iterator[e.Event]:
+    def planted(s: Situation, heard: Any, switch: Any) -> Iterator[e.Event]:
+        hello = heard.hello
         master = s.state.masters.get(hello.master)
         if master is not None and hello.run_id == s.state.my_id:
             yield from topology._peer_arrives(s, master, hello.run_id, Address(hello.host, hello.port))
         else:
-            yield from hear(s, hello, proof, switch)
+            yield from hear(s, heard, switch)
 
     patch.setattr(topology, "hear_hello", planted)
     patch.setitem(PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))

@@ -137,8 +137,8 @@ def _epochs_in_hellos_not_counted(patch: Patch) -> None:
     without_assertions(patch)
     hear = topology.hear_hello
 
-    def planted(s: Situation, hello: Any, proof: Any, switch: Any) -> Iterator[e.Event]:
-        yield from (event for event in hear(s, hello, proof, switch) if not isinstance(event, e.EpochRaised))
+    def planted(s: Situation, heard: Any, switch: Any) -> Iterator[e.Event]:
+        yield from (event for event in hear(s, heard, switch) if not isinstance(event, e.EpochRaised))
 
     patch.setattr(topology, "hear_hello", planted)
 

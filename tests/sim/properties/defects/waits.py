@@ -11,9 +11,10 @@ from trio_sentinel.model.decide import conflicts, failover, topology
 from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.servers import selection
-from trio_sentinel.model.servers.data import positions, ranking, restarts
+from trio_sentinel.model.servers.data import positions, ranking, restarts, waits
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas, Replica
+from trio_sentinel.sim.properties import failovers
 
 DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("crash sentinel at a point", 5))
 ZONES = (("zone cut off", 5), ("kill server", 1))
@@ -122,6 +123,14 @@ WAITS: dict[str, tuple[Callable[[Patch], None], str]] = {
 }
 """They show when one step of a failover goes wrong: `tests/sim/scopes` finds them in these situations."""
 
+
+def _no_waits(patch: Patch) -> None:
+    """Property 49 would end the run before the meter has counted."""
+    patch.setattr(waits, "_likely_to_have_more", lambda *_: iter(()))
+    patch.setattr(waits, "earliest_promotion_ms", lambda *_: 0)
+    patch.setattr(failovers, "_lacks_writes", lambda *_: False)
+
+
 DEFECTS: dict[str, Defect] = {
     "a long wait after each attempt": Defect(
         _long_wait_after_each_attempt,
@@ -161,7 +170,7 @@ DEFECTS: dict[str, Defect] = {
         (("replicas", 1), ("resync_ms", (10_000, 60_000)), ("down_after_ms", 300), ("faults_ms", 15_000)),
     ),
     "nobody waits for a server with more data": Defect(
-        lambda patch: patch.setattr(ranking, "_may_have_more", lambda *_: iter(())),
+        _no_waits,
         LOST_WRITES,
         (("cold start", 1),),
         (("down_after_ms", 300), ("pause_ms", 20_000), ("faults_ms", 40_000)),

@@ -6,6 +6,7 @@ between the old one and the new one. What was never written reads as zeros.
 
 from __future__ import annotations
 
+import functools
 import itertools
 from collections.abc import Iterator, Sequence
 
@@ -20,6 +21,7 @@ from trio_sentinel.wire.conf.in_place import (
     applied,
     content_of,
     steps_to_write,
+    steps_within,
 )
 
 
@@ -88,6 +90,18 @@ def test_a_save_after_a_failed_sync_is_as_safe() -> None:
     shown = applied(synced, rewrite)
     for on_disk in set(after_power_failure(synced, rewrite)):
         assert_safe(on_disk, second, third, steps_to_write(shown, third))
+
+
+@pytest.mark.parametrize("sizes", [(600, 700, 500), (700, 40, 600), (SECTOR, SECTOR, SECTOR)])
+def test_saves_on_a_full_disk_are_as_safe_and_keep_their_blocks(sizes) -> None:
+    present = before = conf(0, 500)
+    for epoch, size in enumerate(sizes, 1):
+        steps = steps_within(present, after := conf(epoch, size))
+        assert_safe(present, before, after, steps)
+        length, present, before = len(present), functools.reduce(applied, steps, present), after
+        assert (content_of(present), present.rstrip(b"\0")) == (after, after)
+        assert length <= len(present) < 3 * max(sizes)
+    assert_safe(present, before, after := conf(9, 600), steps_to_write(present, after))
 
 
 def assert_safe(present: bytes, before: bytes, after: bytes, steps: Sequence[Step]) -> None:

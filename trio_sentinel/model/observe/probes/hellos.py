@@ -23,7 +23,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.observe import links, pace
 from trio_sentinel.model.observe.probes import ping
-from trio_sentinel.model.peers import trust
+from trio_sentinel.model.peers import hints, trust
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     FailoverMode,
@@ -55,6 +55,8 @@ CALL_GAP_MS = 1000
 """A sentinel that is not a peer yet is called at most this often."""
 SUCCESSOR_GAP_MS = 3000
 """The same for whoever has taken a peer's address. It may never have the secret."""
+CONFIRMATION_GAP_MS = 250
+"""Unconfirmed hellos make this sentinel ask a server at most this often."""
 MAX_CALLED = 4096
 """At most this many calls are remembered."""
 
@@ -289,6 +291,35 @@ def to_successor(s: Situation, peer: PeerObservation) -> Iterator[Effect]:
         if master.peers[peer.run_id].s_down and (mine := hello_about(s, master)).master_host:
             s.observations.called[call] = s.now_ms
             yield Introduce(None, peer.address, mine)
+
+
+def ask_for_confirmation(s: Situation, heard: HelloHeard) -> None:
+    """Keep a newer configuration that the servers have not confirmed, and ask them now (``peers/hints.py``)."""
+    master = s.state.masters.get(heard.hello.master)
+    if master is None or heard.hello.config_epoch <= master.config_epoch or hints.is_confirmed(s, master, heard):
+        return
+    timer = s.observations.masters[master.name]
+    timer.hint, timer.hint_at_ms = heard, s.now_ms
+    for observed in timer.servers.values():
+        if (
+            s.now_ms - (observed.polling.sent_at_ms or s.now_ms) >= CONFIRMATION_GAP_MS
+            and not observed.polling.in_flight
+        ):
+            observed.polling.make_due()
+            observed.ping_only_until_ms = 0
+            s.due_sooner.append(observed)
+
+
+def take_confirmed(s: Situation, master: Master) -> HelloHeard | None:
+    """That hello, if an INFO has confirmed it before the next one is due."""
+    timer = s.observations.masters[master.name]
+    if (hint := timer.hint) is None:
+        return None
+    is_recent = s.now_ms - timer.hint_at_ms <= s.state.timing.publish_period_ms
+    if is_recent and not hints.is_confirmed(s, master, hint):
+        return None
+    timer.hint = None
+    return hint if is_recent else None
 
 
 def make_hellos_due(s: Situation, name: str) -> None:

@@ -42,6 +42,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
         master.leader_epoch,
         master.voters,
         connectivity.unconnectable(s, master),
+        relays.in_use(s, master),
     )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)

@@ -39,7 +39,7 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
     if observed is None or (relay := observed.relay) is None:
         return None
     was_good, had_answer, was_failing = relay.is_good, relay.answer is not None, relay.is_failing
-    relay.answer = heard.answer
+    relay.answer, was_in_use, relay.is_in_use = heard.answer, relay.is_in_use, heard.is_in_use
     if heard.answer is RelayAnswer.USABLE:
         relay.answered_for = observed.run_id
     elif heard.answer is RelayAnswer.OTHER and relay.answered_for == observed.run_id is not None:
@@ -54,7 +54,7 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
     period_ms = LEGACY_PERIOD_MS if relay.answer is RelayAnswer.OTHER else PERIOD_MS
     relay.due_ms = pace.aligned(s, observed.number, relay.asked_at_ms + period_ms, PERIOD_MS)
     s.due_sooner.append(observed)
-    if (relay.is_good, relay.is_failing) == (was_good, was_failing):
+    if (relay.is_good, relay.is_failing, relay.is_in_use) == (was_good, was_failing, was_in_use):
         return None
     s.due_sooner += s.observations.masters[observed.master].opinions.values()
     return observed.masters

@@ -1,9 +1,9 @@
-"""Disconnects the clients that still write to a replaced master.
+"""Disconnects the clients that have stayed on a replaced master.
 
 The old master is demoted as early as possible, which closes its connections before ``+switch-master`` has reached the
 applications. A pool that follows only that event, such as Jedis's, reconnects to the old address, and keeps that
-connection despite READONLY. So the connections are closed again if the server goes on refusing writes. Its readers are
-left alone if no client is stranded.
+connection despite READONLY. A publisher does not even get an error. So the connections are closed once more when every
+sentinel has announced the new master, and again whenever the server goes on refusing writes.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ WATCH_MS: Final = 3_600_000
 ANNOUNCED_MS: Final = 2000
 """Within one period of hellos, every sentinel has published ``+switch-master``."""
 RECOUNT_MS: Final = 500
-BLIND_MS: Final = 8000
-"""A server that counts no refusals has its clients disconnected once, as late as Redis Sentinel does it."""
+LEARNT_MS: Final = 2 * ANNOUNCED_MS
+"""By then the applications have acted on it."""
 _REFUSED: Final = re.compile(rb"\nerrorstat_READONLY:count=([0-9]{1,19})")
 
 
@@ -55,12 +55,10 @@ def disconnect(s: Situation, master: Master, observed: ServerObservation, effect
     if before is not None and s.now_ms - watch.at_ms < ANNOUNCED_MS:
         return
     watch.refused, watch.counted_at_ms = refused or 0, s.now_ms
-    if refused is None and s.now_ms - watch.at_ms >= BLIND_MS:
-        observed.replaced = None
-        if before is not None:
-            effects.append(DropClients(observed.link))
-    elif refused is not None and before is not None and refused > before:
-        watch.refused = None  # the count grows until the command arrives
+    closed_at_ms = max(watch.dropped_at_ms, observed.command.opened_at_ms or 0)
+    is_due = s.now_ms - watch.at_ms >= LEARNT_MS and closed_at_ms - watch.at_ms < ANNOUNCED_MS
+    if is_due or (refused is not None and before is not None and refused > before):
+        watch.refused, watch.dropped_at_ms = None, s.now_ms  # the count grows until the command arrives
         observed.replaced = watch if s.now_ms - watch.at_ms <= REPEAT_MS else None
         effects.append(DropClients(observed.link))
 

@@ -109,20 +109,31 @@ def absent_ms(observed: ServerObservation, since_ms: Millis, until_ms: Millis) -
     left_at_ms = (observed.info_at_ms or 0) - observed.master_link_down_ms
     if observed.master_link_down_ms == NEVER_SYNCED_MS:
         left_at_ms = observed.stopped_at_ms or 0
+    elif _is_master(observed):
+        left_at_ms = observed.linked_at_ms
     return max(0, until_ms - max(since_ms, observed.last_ok_at_ms if observed.master_link_up else left_at_ms))
 
 
 def missed_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
-    """For how long the process that wrote the ledger's newest entry has served without a replica."""
+    """For how long the process that wrote the ledger's newest entry has served without a replica. A master
+    that this sentinel has never reached may have served until it was first found silent."""
     at_master = s.server(master)
+    tells_time = not (
+        observed.master_link_up or observed.master_link_down_ms == NEVER_SYNCED_MS or _is_master(observed)
+    )
     if (wrote_at_ms := at_master.wrote_at_ms) is None:
-        return observed.missed_ms
+        is_unseen = tells_time and at_master.run_id is None and at_master.silent_since_ms is not None
+        return max(observed.missed_ms, absent_ms(observed, -NO_END, at_master.silent_since_ms or 0) * is_unseen)
     is_same = at_master.identified or at_master.last_ok_at_ms == at_master.answered_before_ms
     serves = master.role is Role.MASTER and not (at_master.loading or at_master.foreign_reason or at_master.restart)
     served_at_ms = max(wrote_at_ms, at_master.last_ok_at_ms if is_same and serves else 0)
-    if observed.master_link_up or observed.master_link_down_ms == NEVER_SYNCED_MS:  # it reports no time itself
-        return observed.missed_ms + absent_ms(observed, wrote_at_ms, served_at_ms)
-    return absent_ms(observed, -NO_END, served_at_ms)
+    if tells_time:
+        return absent_ms(observed, -NO_END, served_at_ms)
+    return observed.missed_ms + absent_ms(observed, wrote_at_ms, served_at_ms)
+
+
+def _is_master(observed: ServerObservation) -> bool:
+    return observed.data is not None and observed.data.as_master
 
 
 def kept_its_link(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -10,7 +10,7 @@ that was started last is chosen: in a rolling update, its next restart is the fa
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from msgspec import Struct
@@ -236,13 +236,15 @@ def stale_after_ms(master: Master) -> Millis:
 
 
 def staleness(s: Situation, master: Master, replica: Replica) -> Reason | None:
-    """Why a replica has missed too much. The limit protects the master's data, so it ends when that is lost."""
-    observed, at_master, limit_ms = s.server(master, replica.address), s.server(master), stale_after_ms(master)
+    """Why a replica has missed too much, whichever role it reports. The limit protects the master's data, so it ends
+    when the master is back with less."""
+    observed, limit_ms = s.server(master, replica.address), stale_after_ms(master)
     limit_ms = limit_ms if observed.master_link_down_ms > 0 else max(limit_ms, FAR_BEHIND_MS)
-    if replica.role is not Role.REPLICA or (missed_ms := positions.missed_ms(s, master, observed)) <= limit_ms:
+    if (missed_ms := positions.missed_ms(s, master, observed)) <= limit_ms:
         return None
-    is_lost = evidence.is_ahead(s, master, replica) or power_failures.is_wiped(master, at_master)
-    return None if is_lost else because(Code.CUT_OFF, since=length(missed_ms), limit=length(limit_ms))
+    if positions.is_in_sync(s, master, replica) or evidence.is_ahead(s, master, replica):
+        return None
+    return because(Code.CUT_OFF, since=length(missed_ms), limit=length(limit_ms))
 
 
 def _locks_us_out(s: Situation, at_master: ServerObservation) -> bool:
@@ -372,53 +374,6 @@ def _ran_ms(s: Situation, observed: ServerObservation, most: int, needs_link: bo
     ran_ms = s.now_ms - observed.started_at_ms
     crashes = observed.before_ran_ms is not None and max(observed.before_ran_ms, ran_ms) < SHORT_LIFE_MS
     return NO_END if crashes else ran_ms
-
-
-# ---------------------------------------------------------------- waiting for a better server
-
-
-def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
-    """A server that is away and may have more than the best replica, and until when an automatic failover waits for it.
-    The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
-    usually just behind it. A master that locks us out has not failed before its last rejection."""
-    at_master = s.server(master)
-    if not master.s_down or (at_master.restart is not None and identity.may_be_ours(at_master)):
-        return None  # while a restarted master serves, its replicas are about to copy it
-    replicas = master.replicas.values()
-    if all(disqualified(s, master, one) is None and positions.is_in_sync(s, master, one) for one in replicas):
-        return None  # the usual failover needs no ranking here
-    ranking = rank(s, master)
-    if ranking.best is None:
-        return None
-    alive_at_ms = max(at_master.last_pong_at_ms if at_master.refuses_login else 0, at_master.rejected_at_ms or 0)
-    failed_at_ms = max(master.s_down_since_ms or 0, alive_at_ms)
-    best = s.server(master, ranking.best)
-    until_ms = max(failed_at_ms, best.started_at_ms or 0) + WAIT_MS
-    better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
-    is_far_behind = better == master.address and positions.missed_ms(s, master, best) > FAR_BEHIND_MS
-    if is_far_behind and power_failures.is_late(s, master, best):  # a quicker retry than stock's must not cost writes
-        until_ms = max(until_ms, failed_at_ms + 2 * master.settings.failover_timeout_ms)
-    return None if better is None or until_ms <= s.now_ms else (better, until_ms)
-
-
-def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica) -> Iterator[Address]:
-    """A wait needs a gain: it is not worth the last second of a power failure."""
-    eligible = [master.replicas[one] for one in (best.address, *ranking.behind)]
-    in_sync = any(
-        positions.is_in_sync(s, master, one) or power_failures.has_stopped_with_master(s, master, one)
-        for one in eligible
-    )
-    is_gone = s.server(master).foreign_reason or power_failures.is_wiped(master, s.server(master))
-    if not in_sync and master.role is Role.MASTER and not is_gone:
-        yield master.address
-    timeline = positions.timeline_of(s, master)
-    reached = timeline.position(s.server(master, best.address).point)
-    for address, reason in ranking.refused.items():
-        observed = s.server(master, address)
-        if reason.code in AWAY and observed.priority != 0 and zones.excluded(s, master, address, None) is None:
-            was_in_sync = not positions.is_recorded_out_of_sync(master, master.replicas[address])
-            if timeline.position(observed.point) > reached or (was_in_sync and not in_sync):
-                yield address
 
 
 # ---------------------------------------------------------------- reasons

@@ -1,0 +1,41 @@
+"""A hello without a proof is only a hint of where the master is (docs/security.md).
+
+Any client that may publish on a server can send one, under the ID of a real sentinel too. If it moved the master, the
+clients and the servers' password would go wherever it points. So the servers must confirm it, and no number of
+sentinels can do that for them.
+"""
+
+from __future__ import annotations
+
+from trio_sentinel.model.inputs import HelloHeard
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, Replica
+from trio_sentinel.model.values import Proof, Role
+
+
+def is_confirmed(s: Situation, master: Master, heard: HelloHeard) -> bool:
+    """Whether the master that a hello advertises may be adopted, with its epoch.
+
+    A hello that is sent to this sentinel's port comes from a client that could also reconfigure it, and is how a leader
+    announces its promotion. It needs confirmation only if a newly found sentinel would replace a working master by an
+    unknown server."""
+    if heard.proof is not Proof.NONE:
+        return True
+    named = heard.hello.named
+    members: list[Master | Replica] = [master, *(one for one in master.replicas.values() if not one.upstream)]
+    is_member = any(s.state.same_address(one.address, named) for one in members)
+    sender = s.observations.opinions.get((master.name, heard.hello.run_id))
+    is_from_file = sender is not None and sender.came_at_ms is None
+    if heard.server is None and (is_member or is_from_file or not s.is_healthy(master)):
+        return True
+    if master.s_down and s.state.same_address(master.address, named):
+        return False  # its replicas still follow it, and a forged epoch would undo the failover
+    for member in members:
+        observed = s.server(master, member.address)
+        if observed.info_at_ms is None or not observed.command.open or member.s_down or observed.foreign_reason:
+            continue
+        if member.role is Role.MASTER and s.state.same_address(member.address, named):
+            return True
+        if member.role is Role.REPLICA and s.follows(observed, named):
+            return True
+    return False
