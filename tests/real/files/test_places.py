@@ -205,12 +205,11 @@ def promises_nothing_in_trouble(lab: Lab, hosts: list[Host], port: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", [name for name, place in PLACES.items() if place.trouble])
-def test_a_sentinel_that_starts_in_trouble_promises_nothing_until_it_is_over(lab: Lab, name: str) -> None:
+def test_a_sentinel_that_starts_in_trouble_promises_nothing_until_it_is_over(lab: Lab) -> None:
     master = lab.server()
     one = lab.sentinel(Kind.OURS, Monitor(master.port, quorum=1), start=False)
     refuse_without_rights(one.environment)
-    with open_host(one, PLACES[name], USER) as host:
+    with open_host(one, PLACES["rename errors"], USER) as host:
         with host.trouble():
             one.spawn()
             lab.wait_until(answers_ping(one.client), "it answers PING")

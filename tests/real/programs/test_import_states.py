@@ -42,7 +42,7 @@ def test_no_option_erases_the_writes_since_the_cutover(lab, move, finish):
     move.new.ask("SET", "after", "1")
     files = move.new.conf(), move.replica.conf()
     for option, status in {"": 0, finish: 0, "--check": 0, "--abort": 3, "--replace": 3}.items():
-        assert "--replace" not in move(option, status, "The import is finished")
+        assert ("--replace" in move(option, status, "The import is finished")) == (option == "--replace")
     assert (move.new.conf(), move.replica.conf()) == files
     assert main(["switchover", MASTER, f":{move.sentinel.port}", "--profile", "none"]) == 0
     move.new.kill()

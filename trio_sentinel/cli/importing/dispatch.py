@@ -71,6 +71,10 @@ def _choose(facts: Facts, request: Request) -> Action:
     lacks_source = facts.problem and not (aborts_alone or action is Action.CONFIRM)
     needs_consent = action.discards_writes or (action.erases and facts.may_have_unique_keys)
     lacks_consent = needs_consent and not request.discards_writes
+    is_refresh = action is Action.START_OVER and facts.stage is Stage.FINISHED and facts.is_own_source
+    if is_refresh and lacks_consent and not (facts.problem or facts.may_be_only_copy):  # as in a nightly job
+        again = "To erase it, with all writes since the cutover, and copy again, use --replace --discard-new-writes"
+        raise Unusable(f"{_refusal(facts)}\n{again}")
     if action is Action.REFUSE or lacks_source or lacks_consent or (action.erases and facts.may_be_only_copy):
         raise _refusal(facts)
     return action

@@ -177,7 +177,6 @@ _ROLLBACK: Final = (
     "A rollback loses every write that {name} has accepted. "
     "If you must, stop its clients, and repeat the command with --abort --discard-new-writes"
 )
-_AGAIN: Final = "To erase its {keys}, with all writes since then, and copy again, use --replace --discard-new-writes."
 _ONLY_COPY: Final = (
     "{source} is empty, so the {keys} of {name} may be the only copy, and no option erases them. "
     "Keep {name}: --abort ends an unfinished import, and deletes nothing"
@@ -230,11 +229,10 @@ _TEXTS: Final[Mapping[State, tuple[str, ...]]] = {
         "If not, erase its {keys} and copy again: repeat the command with --replace --discard-new-writes.",
         "To return to the old servers without erasing anything, use --abort --discard-new-writes",
     ),
-    State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _AGAIN, _ROLLBACK),
+    State.FINISHED: ("The import is finished: {name} has replaced {noted}. {writes}", _ROLLBACK),
     State.FENCE_LOST: (
         "The import is finished, but the old master is writable again, and its writes are not copied. {writes}",
         "A restart removes the fence. Shut the old servers down, after their sentinels.",
-        _AGAIN,
         _ROLLBACK,
     ),
     State.OTHER_SOURCE: (
@@ -261,7 +259,6 @@ def describe(facts: Facts) -> str:
             replace="--replace --discard-new-writes" if facts.may_have_unique_keys else "--replace",
         ).rstrip()
         for line in texts
-        if not (line is _AGAIN and facts.problem)  # nothing shows that the source still has the data
     )
     return "\n".join([f"State: {state}", *lines])
 
