@@ -209,11 +209,12 @@ def test_new_address_that_cannot_be_used_is_not_believed(lab: Lab, sentinel: Sen
     with closing(ScriptedPeer(lab.ports, 0xC1)) as peer:
         tell_hello(sentinel, peer.hello(5, master.port))
         lab.wait_until(lambda: peer.port in sentinel.peers(), "the peer is known")
-        assert master.ask("REPLICAOF", LOOPBACK, new.port) == "OK"  # which confirms the last hello
         for port, host in ((70000, LOOPBACK), (-1, LOOPBACK), (0, LOOPBACK), (new.port, "no.such.host.invalid")):
             tell_hello(sentinel, peer.hello(6, port, 6, host=host))
         assert sentinel.events.named("+switch-master") == []
         assert sentinel.address() == master.address
+        master.kill()  # a new peer's word alone does not replace a master that works
+        lab.wait_event(sentinel, "+sdown", f"master {MASTER} {LOOPBACK} {master.port}")
         tell_hello(sentinel, peer.hello(6, new.port, 6))
         lab.wait_event(sentinel, "+switch-master", f"{MASTER} {LOOPBACK} {master.port} {LOOPBACK} {new.port}")
         assert sentinel.address() == new.address
