@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.importing import comparison, link_settings, rollback, servers
 from trio_sentinel.cli.importing.output import say
@@ -13,7 +15,7 @@ from trio_sentinel.client.access import Unusable
 from trio_sentinel.client.connection import Connection, open_connection
 from trio_sentinel.model.reasons.reason import listed
 from trio_sentinel.model.records.title import Migration, Stage
-from trio_sentinel.reports.status import is_importing
+from trio_sentinel.reports.status import MasterReport, is_importing
 from trio_sentinel.terminal import counted
 from trio_sentinel.wire.fields import Fields
 
@@ -56,7 +58,7 @@ async def start(
         await servers.require(master, "FLUSHALL", "ASYNC")
     if not was_copying:
         await _require_empty(master, target, source)
-    if slow := await wait_sentinels(target, lambda one: one.empty or is_importing(one), "see the empty master"):
+    if slow := await wait_sentinels(target, partial(_permits_copy, was_copying=was_copying), "see the empty master"):
         raise Unusable(_would_fail_over(slow))
     replicas = source.replicas(await source.info(), target.addresses)
     if note and facts.copied == source.address and len(replicas) < note.replicas:
@@ -115,6 +117,11 @@ async def _rehearse(master: Connection, target: Target, source: Source, wanted: 
         await servers.require_permitted(old, "PSYNC", "?", "-1", "FAILOVER")  # no server has that replication ID
     found = await servers.read_settings(master, wanted)
     await _change_link(master, source, wanted, found)
+
+
+def _permits_copy(report: MasterReport, *, was_copying: bool) -> bool:
+    """A sentinel that reports a copy which has ended is behind. It may yet see the keys that this copy has left."""
+    return was_copying if is_importing(report) else bool(report.empty)
 
 
 def _would_fail_over(sentinels: str) -> str:

@@ -164,6 +164,13 @@ def test_the_copy_waits_until_every_sentinel_that_answers_has_seen_the_empty_mas
     both.expect(DONE)
 
 
+def test_a_new_copy_waits_for_a_sentinel_that_has_not_seen_the_previous_one_end(both):
+    both.sentinels["s2"] = {"empty": True, "diagnosis": states.IMPORTING}
+    both.refuses("", "s2:26379 would end the copy with a failover")
+    both.after(10, both.sentinels["s2"].clear)
+    both.expect(DONE)
+
+
 def test_silent_sentinels_have_not_seen_the_empty_master(both):
     both.before("INFO", lambda: both.sentinels.update(s1=None, s2=None))
     both.refuses("", "would end the copy with a failover")
