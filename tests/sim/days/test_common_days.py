@@ -8,6 +8,7 @@ from tests.tools.audit.own_days import ALL, BROKEN_LINK, DAYS, MASTER, REPLICA, 
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.observe.probes import stranded_clients
 from trio_sentinel.model.servers.data import positions, power_failures, waits
+from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Kind, Role
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import Harm, judge_day
@@ -34,7 +35,14 @@ RETURNS_WITH_ITS_SENTINEL = day(
     replicas=1,
     down_after_ms=30_000,
 )
+RETURNS_EMPTY_AT_THE_ATTEMPT = day(
+    fault(Kind.POWER_FAILURE, REPLICA, 1, 115),
+    fault(Kind.STOP, MASTER, 111, 36, saves=True),
+    replicas=1,
+    persistence=("none",),
+)
 ROWS = {
+    "new sentinel of a cache": (RETURNS_EMPTY_AT_THE_ATTEMPT, (waits, "is_candidate_early"), Harm.LOSS),
     "new sentinel": (RETURNS_WITH_ITS_SENTINEL, (waits, "is_candidate_early"), Harm.LOSS),
     "saved cache": (SAVED_CACHE, (waits, "earliest_promotion_ms"), Harm.LOSS),
     "old master": (OLD_MASTER_RETURNS, (waits, "earliest_promotion_ms"), Harm.LOSS),
@@ -70,6 +78,11 @@ def test_a_late_replica_is_promoted_when_stock_would_if_the_master_stays_away() 
     verdict = verdict_on(day(fault(Kind.STOP, REPLICA, 1, 15), fault(Kind.DEATH, MASTER, 0), replicas=1))
     assert verdict.is_writable and verdict.stock_ms > 120_000
     assert not (verdict.is_slower or verdict.is_faster)
+
+
+def test_an_election_goes_on_although_a_slow_disk_silences_the_voter() -> None:
+    verdict = verdict_on(day_of(9940990, "default"))
+    assert verdict.is_writable and not verdict.is_slower
 
 
 def test_a_master_whose_shutdown_writes_its_first_dump_is_not_given_up() -> None:

@@ -374,6 +374,7 @@ def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect
     s.observations.unsaved_epoch = event.epoch
     timer = s.observations.masters[event.subject.master]
     timer.attempted_at_ms, timer.preferred = s.now_ms, None
+    timer.stock_election_at_ms = stock_attempts.first_with_majority(s, s.state.masters[event.subject.master])
     return iter(())
 
 

@@ -14,6 +14,9 @@ from trio_sentinel.model.values import Millis, Role
 
 RECONNECT_MS: Final = 8000
 """Stock may need this long to reach a host that was silent. It lets an attempt hang for 15 s, while TCP backs off."""
+JOIN_MS: Final = 2000
+"""A peer that is reached this long after an attempt has begun may still take part in it. Stock asks once a second, and
+this sentinel reconnects as often."""
 
 
 def marked_down_at_ms(s: Situation, master: Master) -> Millis:
@@ -25,9 +28,18 @@ def marked_down_at_ms(s: Situation, master: Master) -> Millis:
 
 
 def first_after(s: Situation, master: Master, at_ms: Millis) -> Millis:
-    """The first attempt that is not before `at_ms`, if the quorum goes on agreeing, or does so now."""
+    """The first attempt that is not before `at_ms`, and can elect a leader. An election that has begun goes on if a
+    voter falls silent, as one does while it saves its vote on a slow disk."""
+    begun_ms = s.observations.masters[master.name].stock_election_at_ms
+    return following(master, first_with_majority(s, master) if master.failover is None else begun_ms, at_ms)
+
+
+def first_with_majority(s: Situation, master: Master) -> Millis:
+    """The first attempt for which enough sentinels are up, if the quorum goes on agreeing, or does so now."""
+    up = sorted([0, *(s.opinion(master, one).came_back_at_ms for one, peer in master.peers.items() if not peer.s_down)])
+    since_ms = up[master.votes_needed - 1] if len(up) >= master.votes_needed else s.now_ms
     next_ms = s.observations.masters[master.name].stock_attempt_at_ms
-    return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), at_ms)
+    return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), since_ms)
 
 
 def following(master: Master, attempt_at_ms: Millis, at_ms: Millis) -> Millis:

@@ -49,8 +49,7 @@ def earliest_promotion_ms(s: Situation, master: Master, replica: Replica) -> Mil
     sentinel's own restart are no such knowledge."""
     if _has_the_masters_data(s, master, replica):
         return NO_WAIT
-    ready_at_ms = min(_ready_for_stock_at_ms(s, master), default=s.now_ms)
-    return stock_attempts.first_after(s, master, max(ready_at_ms, _majority_since_ms(s, master)))
+    return stock_attempts.first_after(s, master, min(_ready_for_stock_at_ms(s, master), default=s.now_ms))
 
 
 def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
@@ -59,10 +58,14 @@ def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
     at_master, attempt_at_ms = s.server(master), s.observations.masters[master.name].stock_attempt_at_ms
     if s.confirmations(master) or not master.o_down or at_master.wrote_at_ms is None or candidate not in master.peers:
         return False
-    if not at_master.last_ok_at_ms < (s.peer(candidate).command.opened_at_ms or 0) <= attempt_at_ms:
+    returned_at_ms = s.peer(candidate).command.opened_at_ms or 0
+    if not at_master.last_ok_at_ms < returned_at_ms <= attempt_at_ms + stock_attempts.JOIN_MS:
         return False
-    best = rank(s, master).best
-    return best is not None and s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
+    if (best := rank(s, master).best) is not None:
+        return s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
+    # The peer may accept a replica that is empty or stale here, because it has not seen the master go on.
+    ready_at_ms = min(_ready_for_stock_at_ms(s, master), default=None)
+    return ready_at_ms is not None and s.now_ms < stock_attempts.first_after(s, master, ready_at_ms)
 
 
 def check_selection(s: Situation, master: Master, address: Address) -> None:
@@ -97,12 +100,6 @@ def _ready_for_stock_at_ms(s: Situation, master: Master) -> Iterator[Millis]:
             was_silent = observed.came_back_at_ms > 0 and not observed.had_exited
             reached_at_ms = observed.came_back_at_ms + stock_attempts.RECONNECT_MS * was_silent
             yield max(observed.started_at_ms or 0, observed.loading_changed_at_ms, reached_at_ms)
-
-
-def _majority_since_ms(s: Situation, master: Master) -> Millis:
-    """Since when enough sentinels have been up to elect a leader."""
-    up = sorted([0, *(s.opinion(master, one).came_back_at_ms for one, peer in master.peers.items() if not peer.s_down)])
-    return up[master.votes_needed - 1] if len(up) >= master.votes_needed else s.now_ms
 
 
 # ---------------------------------------------------------------- the short wait
