@@ -76,7 +76,7 @@ async def cut_torn_tail(conf: ServerConf, log: Log, *, copies_master: bool) -> N
         if half is not None or any(one.is_zeroed or one.holes for one in scans):  # before the evidence is removed
             await trio.to_thread.run_sync(_withdraw_claims, conf)
         for one in (one for one in scans if one.holes):
-            log(Level.WARNING, await trio.to_thread.run_sync(_fill_holes, one))
+            log(Level.WARNING, await trio.to_thread.run_sync(fill_holes, one))
         if scans and scans[-1].whole_bytes < scans[-1].size and conf.loads_truncated:
             log(Level.WARNING, await trio.to_thread.run_sync(_cut, conf, scans[-1]))
     except OSError as error:
@@ -201,7 +201,7 @@ def _withdraw_claims(conf: ServerConf) -> None:
     control_files.save(conf, before, control.damaged(before))
 
 
-def _fill_holes(found: Scan) -> str:
+def fill_holes(found: Scan) -> str:
     """Returns what to log. Raises OSError."""
     with found.path.open("r+b") as file:
         for hole in found.holes:

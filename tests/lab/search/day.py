@@ -190,7 +190,7 @@ class Player:
         data = self._dataset(self.master)
         copies = {str(host): partial(self._dataset, host) for host in self.site.others(self.master)}
         for host in self.site.hosts if self.is_judged else ():
-            copies[f"the files of {host}"] = partial(read_files, self.site, host, self.day.server)
+            copies[f"the files of {host}"] = partial(read_files, self.site, host, self.day)
         faults = []
         for name, read in copies.items():
             if keys := oracle.differing_keys(data, other := read()):
