@@ -8,7 +8,7 @@ import re
 import pytest
 from rich.console import Console
 
-from tests.sim.test_durable import report, with_files
+from tests.sim.test_durable import report, servers, with_files
 from tests.sim.test_flushing import blackout, has_master, reports
 from tests.sim.test_relays import with_relays
 from trio_sentinel.cli.screens.status import status_page
@@ -18,6 +18,8 @@ from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.journal import entry_of
 from trio_sentinel.reports.merged import SentinelHistory, merged
 from trio_sentinel.reports.status import OwnReport
+from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.wire.notifications import TABLE
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
@@ -145,6 +147,26 @@ def test_a_running_failover_is_shown_with_its_own_duration() -> None:
 
     made.advance_until(leaders)
     assert re.search(r"FAILOVER RUNNING for \d+ ms", page(made, leaders()[0]))
+
+
+def test_after_a_blackout_in_a_switchover_the_old_masters_report_stands_for_the_new_masters_write() -> None:
+    made = Deployment(down_after_s=5)
+    old, *replicas = servers(made)
+    for server in (old, *replicas):
+        server.disk.mode, server.disk.period_ms = Persistence.AOF, 1000
+    made.start_writing(0.05)
+    made.advance(12)
+    made.failover(coordinated=True)
+    while not (promoted := [one for one in replicas if one.accepts_writes]):
+        made.advance(0.001)
+    write = promoted[0].write()
+    blackout(made)
+    old.configured_master, promoted[0].configured_master = None, old.address  # no file has the new roles
+    for host in range(3):
+        boot(made, host)
+        made.advance(15)
+    assert made.master == old.address and made.is_lost(write)
+    assert reports(made) == {("unknown", "at-risk")}
 
 
 @pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")
