@@ -169,6 +169,21 @@ def test_after_a_blackout_in_a_switchover_the_old_masters_report_stands_for_the_
     assert reports(made) == {("unknown", "at-risk")}
 
 
+NO_WITNESS = pytest.mark.xfail(raises=AssertionError, reason="a report needs a sentinel that has read the old master")
+
+
+@pytest.mark.parametrize("restarted", [2, pytest.param(3, marks=NO_WITNESS)])
+def test_a_replaced_master_gets_a_report_although_sentinels_have_restarted(restarted) -> None:
+    made = with_files(flushes=True, down_after_s=5)
+    old = made.master
+    made.kill(old, power=True)
+    for sentinel in made.sentinels[:restarted]:
+        made.kill(sentinel)
+        made.restart(sentinel)
+    made.wait_master(other_than=old)
+    assert reports(made)
+
+
 @pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")
 def test_a_restarted_replica_that_flushes_puts_no_confirmed_write_at_risk() -> None:
     made = with_files(flushes=True, down_after_s=5)
