@@ -58,6 +58,19 @@ LOOK = i.SetAsked(0, NAME, ())
 T = TypeVar("T")
 
 
+def hello_of(run_id: RunId, at: Address, name: str, master: Address, epoch: Epoch, config_epoch: Epoch) -> Hello:
+    return Hello(
+        host=at.host,
+        port=at.port,
+        run_id=run_id,
+        current_epoch=epoch,
+        master=name,
+        master_host=master.host,
+        master_port=master.port,
+        config_epoch=config_epoch,
+    )
+
+
 def peer_address(run_id: RunId) -> Address:
     """Where the sentinel `run_id` lives in these tests."""
     return Address(f"10.0.1.{'abcdef'.index(run_id[0]) + 1}", 26379)
@@ -266,18 +279,7 @@ class Given:
         proof: Proof = Proof.NONE,
     ) -> Heard:
         """A hello of another sentinel."""
-        lives = at or peer_address(run_id)
-        names = master or MASTER
-        hello = Hello(
-            host=lives.host,
-            port=lives.port,
-            run_id=run_id,
-            current_epoch=epoch,
-            master=name,
-            master_host=names.host,
-            master_port=names.port,
-            config_epoch=config_epoch,
-        )
+        hello = hello_of(run_id, at or peer_address(run_id), name, master or MASTER, epoch, config_epoch)
         return self.hear(i.HelloHeard(hello, proof))
 
     def info(self, address: Address, reading: InfoReading | None) -> Heard:

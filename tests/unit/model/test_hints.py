@@ -2,27 +2,30 @@
 
 import pytest
 
-from tests.unit.model.given import MASTER, NAME, P1, P3, R1, R2, given, master_info, peer_address, replica_info
+from tests.unit.model.given import (
+    MASTER,
+    NAME,
+    P1,
+    P3,
+    R1,
+    R2,
+    given,
+    hello_of,
+    master_info,
+    peer_address,
+    replica_info,
+)
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observe.probes.hellos import CONFIRMATION_GAP_MS
-from trio_sentinel.model.values import Address, Hello, ServerLink
+from trio_sentinel.model.values import Address, ServerLink
 
 MOCK = Address("10.9.9.9", 7000)
 
 
 def hello(named, *, by=P1, epoch=50, on=R2):
-    said = Hello(
-        host=peer_address(by).host,
-        port=peer_address(by).port,
-        run_id=by,
-        current_epoch=epoch,
-        master=NAME,
-        master_host=named.host,
-        master_port=named.port,
-        config_epoch=epoch,
-    )
+    said = hello_of(by, peer_address(by), NAME, named, epoch, epoch)
     return i.HelloHeard(said, direct=on is None, server=on and ServerLink(NAME, on))
 
 
