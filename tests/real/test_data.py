@@ -118,8 +118,7 @@ def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour:
     master, *replicas = servers = list(lab.trio_of_servers(flavour))
     configure(master, "appendonly yes", "repl-diskless-sync-delay 600")
     master.ask("CONFIG", "SET", "appendonly", "yes")
-    busy = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    lab.wait_until(lambda: not any(map(master.info("persistence").get, busy)), "the file is written")
+    lab.wait_until(master.has_append_only_file, "the file is written")
     for _ in range(5):
         write(lab, master, replicas, "old")
     sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))

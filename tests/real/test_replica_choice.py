@@ -19,6 +19,8 @@ OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 def test_priority_decides_and_zero_forbids(lab: Lab) -> None:
     master = lab.server()
     never, first, second = lab.replicas_of(master, 0, 20, 70)
+    # The stream can begin a second after the link is up, and a replica that is behind loses despite its priority.
+    assert master.client.pipeline(transaction=False).set("key", 1).wait(3, 10_000).execute() == [True, 3]
     sentinels = lab.quorum(OURS, Monitor(master.port), replicas=3)
     lab.forget_events()
     servers = [master, never, first, second]

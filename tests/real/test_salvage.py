@@ -223,7 +223,7 @@ def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavou
     if has_log:
         master.configure({"appendonly": "yes", "appendfsync": "always"})
         master.ask("CONFIG", "REWRITE")
-        lab.wait_until(lambda: not master.info("persistence")["aof_rewrite_in_progress"], "the file is written")
+        lab.wait_until(master.has_append_only_file, "the file is written")
     (sentinel,) = watched(lab, master)
     fall_behind(replica)
     write(master)

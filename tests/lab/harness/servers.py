@@ -185,6 +185,11 @@ class DataServer(Node):
     def run_id(self) -> str:
         return str(self.info("server")["run_id"])
 
+    def has_append_only_file(self) -> bool:
+        """A rewrite is only scheduled while another child runs, such as that of a resynchronisation."""
+        info = self.info("persistence")
+        return info["aof_enabled"] and not (info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
+
     def follows(self, master: DataServer) -> bool:
         """Is it a replica of `master` with a working link?"""
         info = self.info()

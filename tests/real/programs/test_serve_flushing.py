@@ -104,7 +104,7 @@ def test_a_file_is_complete_after_a_resynchronisation_only_if_it_has_the_new_dat
 def test_the_count_after_the_marker_survives_a_rewrite(lab, server) -> None:
     lab.wait_until(file(server, "current").exists, "serve has linked the file")
     server.ask("BGREWRITEAOF")
-    lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
+    lab.wait_until(server.has_append_only_file, "the marker is in the base file")
     assert restarts_complete(lab, server)
     assert notes(server).carried == Marker(read_position(server.client), len(stream("SET a 1")))
     link = file(server, "current")

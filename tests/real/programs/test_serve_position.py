@@ -60,7 +60,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
     assert re.fullmatch(title, title_after_restart(lab, server)), "the saved note is replaced"
 
     server.ask("BGREWRITEAOF")
-    lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
+    lab.wait_until(server.has_append_only_file, "the marker is in the base file")
     assert title_after_restart(lab, server).startswith("{title} mine position=base+0")
 
 

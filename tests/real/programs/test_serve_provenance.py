@@ -36,7 +36,7 @@ def rebuild_master(lab: Lab, delay_s: int, *, replica_runs: bool) -> list[Served
         one.follow([sentinel.port])
     lab.start(*servers)
     lab.wait_until(lambda: provenance(master) == provenance(replica), "the replica has the master's provenance")
-    lab.wait_until(lambda: not replica.info("persistence")["aof_rewrite_in_progress"], "it has stored its copy")
+    lab.wait_until(replica.has_append_only_file, "it has stored its copy")
     master.ask("SET", "key", VALUE)
     lab.wait_until(lambda: is_in_files(replica, "appendonlydir"), "the replica has stored the write")
     for process in (sentinel, master) if replica_runs else (sentinel, replica, master):
