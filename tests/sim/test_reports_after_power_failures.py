@@ -8,10 +8,11 @@ import re
 import pytest
 from rich.console import Console
 
-from tests.sim.test_durable import report, servers, with_files
+from tests.sim.test_durable import happened, report, servers, with_files
 from tests.sim.test_flushing import blackout, has_master, reports
 from tests.sim.test_relays import with_relays
 from trio_sentinel.cli.screens.status import status_page
+from trio_sentinel.model import events as e
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.failovers import failovers
 from trio_sentinel.reports.history import HistoryReport
@@ -169,19 +170,23 @@ def test_after_a_blackout_in_a_switchover_the_old_masters_report_stands_for_the_
     assert reports(made) == {("unknown", "at-risk")}
 
 
-NO_WITNESS = pytest.mark.xfail(raises=AssertionError, reason="a report needs a sentinel that has read the old master")
-
-
-@pytest.mark.parametrize("restarted", [2, pytest.param(3, marks=NO_WITNESS)])
-def test_a_replaced_master_gets_a_report_although_sentinels_have_restarted(restarted) -> None:
+@pytest.mark.parametrize("restarted", [2, 3])
+@pytest.mark.parametrize("returns", ["before the failover", "after the failover"])
+def test_a_replaced_master_gets_a_report_although_sentinels_have_restarted(restarted, returns) -> None:
     made = with_files(flushes=True, down_after_s=5)
     old = made.master
     made.kill(old, power=True)
     for sentinel in made.sentinels[:restarted]:
         made.kill(sentinel)
         made.restart(sentinel)
-    made.wait_master(other_than=old)
-    assert reports(made)
+    if returns == "after the failover":
+        made.wait_master(other_than=old)
+        made.advance(25)
+        assert {one.loss.pending for one in happened(made, e.DataLossAssessed)} == {True}
+    made.restart(old)
+    made.advance(40)
+    final = [one for one in happened(made, e.DataLossAssessed) if not one.loss.pending]
+    assert final and all(one.subject.host == old.host for one in final)
 
 
 @pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")

@@ -112,16 +112,6 @@ class FileStart(Struct, eq=False, kw_only=True):
     """Whether it was promoted after a clean stop, and the writer's file has not been compared with its own."""
 
 
-class Rescue(Struct, eq=False, kw_only=True):
-    """The last rescue that this sentinel has led in durable mode."""
-
-    epoch: Epoch
-    entry: Entry
-    writer: Address
-    """The ledger's newest entry before it, and the master."""
-    is_reported: bool = False
-
-
 class FileTail(NamedTuple):
     """The master's offset at its last INFO before a restart, and how much its append-only file has grown since."""
 

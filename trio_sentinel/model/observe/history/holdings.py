@@ -8,7 +8,7 @@ from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe.history import datasets
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
-from trio_sentinel.model.records.loss import Holding, Mark, Rescue
+from trio_sentinel.model.records.loss import Holding, Mark
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
@@ -32,7 +32,8 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         holdings.pop(master.ledger.newest or "", None)  # an import has replaced data without keys, which is no loss
         _note_import(s, master)
     _note_failure(s, master, observed)
-    _note_rescue(s, master)
+    if data.as_master:
+        _recall_replaced_master(s, master, observed)
     held = holdings.get(reading.replid)
     if held is None or held.run_id != data.run_id or held.left_at_ms is not None:
         held = _begin(s, master, observed, reading.replid, reading)
@@ -93,11 +94,19 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
                 held.was_replicated = held.was_replicated or positions.is_in_sync(s, master, replica)
 
 
-def _note_rescue(s: Situation, master: Master) -> None:
-    running, lineage, entries = master.failover, s.lineage(master), master.ledger.entries
-    if running is not None and running.order is not None and running.order.rescue and s.confirmations(master):
-        if entries and (lineage.rescue is None or lineage.rescue.epoch != running.epoch):
-            lineage.rescue = Rescue(epoch=running.epoch, entry=entries[-1], writer=master.address)
+def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObservation) -> None:
+    """Every sentinel may have started after the master failed. So the leader takes what that master had from the
+    ledger. This waits for the promotion, because the restart check must only use what was read from the server."""
+    running, at_master, ledger = master.failover, s.server(master), master.ledger
+    if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
+        return
+    if not ledger.entries or ledger.entries[-1].epoch >= running.epoch:
+        return
+    replid = ledger.entries[-1].replid
+    if at_master.holdings.keys().isdisjoint((replid, promoted.replid)):
+        run_id = next((one.run_id for one in ledger.processes if one.address == master.address), None)
+        held = Holding(offset=ledger.head, run_id=run_id, reached_at_ms=s.now_ms, wrote=True, failed=True)
+        at_master.holdings = {replid: held} | at_master.holdings
 
 
 def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:

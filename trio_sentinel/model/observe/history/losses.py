@@ -46,10 +46,6 @@ def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterat
     for one in servers if leads else (observed,):
         for loss in _of_server(s, master, one, newest):
             yield one.address, loss
-    if leads and (rescue := divergence.completed_rescue(s, master)) is not None and not rescue.is_reported:
-        rescue.is_reported = True
-        if (unseen := divergence.unseen_by_rescue(s, master, rescue)) is not None:
-            yield rescue.writer, unseen
 
 
 def _close_file_start(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, Fork, Point, ancestry
-from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
+from trio_sentinel.model.records.loss import Holding, Loss, Mark, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -38,31 +38,16 @@ NO_SALVAGE: Final = "overwritten, because salvage is not enabled"
 OVERWRITTEN: Final = "overwritten, unless another sentinel has salvaged them"
 
 
-def completed_rescue(s: Situation, master: Master) -> Rescue | None:
-    """The rescue that has chosen the present master."""
-    rescue = s.lineage(master).rescue
-    return rescue if rescue is not None and rescue.epoch == master.config_epoch and master.failover is None else None
-
-
 def newest_replid(s: Situation, master: Master) -> str | None:
     """The replication ID that the master writes. In durable mode the ledger has it only after W replicas have attached,
     and after a rescue there may be none for a long time."""
     ledger, observed = master.ledger, s.server(master)
-    if completed_rescue(s, master) is None or (ledger.entries and ledger.entries[-1].epoch >= master.config_epoch):
+    is_rescued = s.lineage(master).rescued_in == master.config_epoch and master.failover is None
+    is_recorded = bool(ledger.entries) and ledger.entries[-1].epoch >= master.config_epoch
+    if is_recorded or not (is_rescued and s.confirmations(master)):
         return ledger.newest
     is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
     return observed.replid if is_promoted else ledger.newest
-
-
-def unseen_by_rescue(s: Situation, master: Master, rescue: Rescue) -> Loss | None:
-    """A rescue is reported even if its leader started after the old master failed, and has nothing to compare."""
-    entry, old = rescue.entry, s.observations.masters[master.name].servers.get(rescue.writer)
-    if old is None or old.is_configured_master:
-        return None
-    if entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
-        return None
-    where = IN_ITS_FILES.format(host=old.address.host) if old.command.open else ON_ITS_DISK
-    return Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
 
 
 def is_worth_a_report(
