@@ -282,9 +282,9 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
     first, *replicas = servers(made)
     for replica in replicas:
         made.kill(replica.address, power=True)
-    if stop == "replicas first":
+    if stop.startswith("replicas first"):
         made.advance(2.5)
-    made.freeze(first.address) if stop == "frozen" else made.kill(first.address, power=True)
+    made.freeze(first.address) if stop == "frozen" else made.kill(first.address, power=not stop.endswith("crash"))
     for sentinel in made.cluster.sentinels.values() if stop in ("power failure", "shutdown") else ():
         sentinel.shut_down() if stop == "shutdown" else sentinel.crash(with_host=True)
     made.advance(2)
@@ -299,15 +299,17 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
     [
         (Persistence.AOF, "power failure", False),
         (Persistence.AOF, "servers only", False),
-        (Persistence.AOF, "replicas first", True),
-        (Persistence.AOF, "shutdown", True),
+        (Persistence.AOF, "replicas first", False),
+        (Persistence.AOF, "replicas first, then a crash", True),
+        (Persistence.AOF, "shutdown", False),
         (Persistence.RDB, "power failure", False),
-        (Persistence.RDB, "shutdown", True),
+        (Persistence.RDB, "shutdown", False),
     ],
 )
-def test_a_dead_master_is_waited_for_only_if_it_may_have_outlived_its_replicas(
+def test_a_master_that_may_have_outlived_its_replicas_is_waited_for_only_if_it_cannot_be_serving(
     mode: Persistence, stop: str, waits: bool
 ) -> None:
+    """A master without power cannot be told from a partitioned one, which would accept writes in vain meanwhile."""
     took_s = until_writable(without_power(0, mode, stop), 60)
     assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
 

@@ -78,7 +78,7 @@ def make_parser() -> access.Parser:
     what.add_argument("--keys", action="store_true", help="each key, with its database and its number of writes")
     what.add_argument("--commands", action="store_true", help="each command, quoted as redis-cli reads it")
     what.add_argument("--pipe", action="store_true", help="the commands in RESP, for redis-cli --pipe")
-    what.add_argument("--json", action="store_true", help="the list as JSON, without other deployments' salvages")
+    what.add_argument("--json", action="store_true", help="the list as JSON; for a configuration, only its servers")
     about = "replay in one transaction, which leaves a key in database 0, and does nothing if that key exists"
     parser.add_argument("--once", action="store_true", help=about)
     parser.add_argument("--db", metavar="N", type=int, help="the database of the writes before the first SELECT")

@@ -120,7 +120,9 @@ def _likely_to_have_more(s: Situation, master: Master, ranking: Ranking, best: R
         return  # while a restarted master serves, its replicas are about to copy it
     eligible = [master.replicas[one] for one in (best.address, *ranking.behind)]
     are_behind = all(_has_fallen_behind(s, master, one) for one in eligible)
-    if are_behind and master.role is Role.MASTER and not at_master.foreign_reason:
+    # A silent master may be partitioned and not booting. All writes that it accepts during the wait would be lost.
+    is_silent = not (at_master.has_exited or at_master.durability.refuses_connections or at_master.command.open)
+    if are_behind and master.role is Role.MASTER and not (at_master.foreign_reason or is_silent):
         yield master.address
     timeline = positions.timeline_of(s, master)
     reached = timeline.position(s.server(master, best.address).point)
