@@ -100,7 +100,7 @@ def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObserv
     running, at_master, ledger = master.failover, s.server(master), master.ledger
     if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
         return
-    if not ledger.entries or ledger.entries[-1].epoch >= running.epoch:
+    if not ledger.entries or ledger.is_empty or ledger.entries[-1].epoch >= running.epoch:
         return
     replid = ledger.entries[-1].replid
     if at_master.holdings.keys().isdisjoint((replid, promoted.replid)):
