@@ -13,6 +13,8 @@ from tests.sim.test_flushing import blackout, has_master, reports
 from tests.sim.test_relays import with_relays
 from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.failovers import failovers
 from trio_sentinel.reports.history import HistoryReport
@@ -187,6 +189,55 @@ def test_a_replaced_master_gets_a_report_although_sentinels_have_restarted(resta
     made.advance(40)
     final = [one for one in happened(made, e.DataLossAssessed) if not one.loss.pending]
     assert final and all(one.subject.host == old.host for one in final)
+
+
+def test_a_master_that_never_answered_is_reported_before_the_sentinels_can_restart_again() -> None:
+    made = with_files(flushes=True, down_after_s=5)
+    old = made.master
+    made.kill(old, power=True)
+    for sentinel in made.sentinels:
+        made.kill(sentinel)
+        made.restart(sentinel)
+    made.wait_master(other_than=old)
+    made.advance(1)
+    assert happened(made, e.DataLossAssessed)
+
+
+def test_a_rescue_is_reported_although_the_sentinels_last_saw_an_empty_master() -> None:
+    made = Deployment(durable=1, down_after_s=3)
+    old, survivor, other = servers(made)
+    made.advance(12)
+    for name in made.sentinels:
+        made.kill(name)
+    made.kill(survivor.address, power=True)
+    write = old.write()
+    for server in (old, other):
+        made.kill(server.address, power=True)
+    for place in (survivor.address, *made.sentinels):
+        made.restart(place)
+    made.advance(15)
+    made._sentinel("s2").ask(lambda n: i.SwitchoverAsked(n, made.name, None, 10_000, Origin(), rescue=True))
+    assert reports(made) == {("unknown", "unknown")}
+    assert made.is_lost(write)
+
+
+def test_a_master_that_boots_late_after_a_clean_shutdown_raises_no_lasting_alarm() -> None:
+    made = Deployment(down_after_s=3)
+    for server in servers(made):
+        server.disk.mode = Persistence.RDB
+    old = made.master
+    made.write(old)
+    made.advance(12)
+    for process in (*made.cluster.sentinels.values(), *servers(made)):
+        process.shut_down()
+        made.advance(0.1)
+    for host in (1, 2):
+        boot(made, host)
+    made.wait_master(other_than=old)
+    made.advance(10)
+    boot(made, 0)
+    made.advance(25)
+    assert {one.loss.suspected for one in happened(made, e.DataLossAssessed) if not one.loss.pending} == {False}
 
 
 @pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")

@@ -96,17 +96,19 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
 
 def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObservation) -> None:
     """Every sentinel may have started after the master failed. So the leader takes what that master had from the
-    ledger. This waits for the promotion, because the restart check must only use what was read from the server."""
+    ledger. This waits for the promotion, because ``evidence.py`` must judge a master only by what it has reported."""
     running, at_master, ledger = master.failover, s.server(master), master.ledger
     if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
         return
-    if not ledger.entries or ledger.is_empty or ledger.entries[-1].epoch >= running.epoch:
-        return
+    if not ledger.entries or ledger.entries[-1].epoch >= running.epoch or imports.copies_outside_server(s, master):
+        return  # the newest entry is not about the old master's data
     replid = ledger.entries[-1].replid
-    if at_master.holdings.keys().isdisjoint((replid, promoted.replid)):
+    has_rejoined = promoted.replid in at_master.holdings  # then its report is made, and has dropped that holding
+    if replid not in at_master.holdings and not has_rejoined:
         run_id = next((one.run_id for one in ledger.processes if one.address == master.address), None)
         held = Holding(offset=ledger.head, run_id=run_id, reached_at_ms=s.now_ms, wrote=True, failed=True)
-        at_master.holdings = {replid: held} | at_master.holdings
+        held.was_replicated = promoted.address not in dict(ledger.out_of_sync)
+        at_master.holdings = {replid: held} | at_master.holdings  # the oldest comes first
 
 
 def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:

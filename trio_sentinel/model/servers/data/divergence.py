@@ -44,10 +44,10 @@ def newest_replid(s: Situation, master: Master) -> str | None:
     ledger, observed = master.ledger, s.server(master)
     is_rescued = s.lineage(master).rescued_in == master.config_epoch and master.failover is None
     is_recorded = bool(ledger.entries) and ledger.entries[-1].epoch >= master.config_epoch
-    if is_recorded or not (is_rescued and s.confirmations(master)):
-        return ledger.newest
     is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
-    return observed.replid if is_promoted else ledger.newest
+    if s.confirmations(master) and is_rescued and is_promoted and not is_recorded:
+        return observed.replid
+    return ledger.newest
 
 
 def is_worth_a_report(
@@ -85,7 +85,7 @@ def is_lost_master(s: Situation, master: Master, observed: ServerObservation) ->
     is_unreported = any(one.wrote for one in holdings) and not any(one.announced for one in holdings)
     if observed.is_configured_master or not is_unreported:
         return False
-    closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
+    closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or 0)
     return closed_ms > GONE_MS or master.replicas[observed.address].s_down
 
 
