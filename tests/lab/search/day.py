@@ -220,6 +220,7 @@ class Player:
             stale_reads=stale_reads,
             reports=[one for one in reports if one not in self.earlier_reports],
             is_guaranteed=is_guaranteed,
+            all_off_at_s=self.hardware.all_off_at_s,
         )
         self.timeline.note(f"{len(lost)} of {len(writes)} writes are lost; the new reports are {seen.reports}")
         for write in lost[:1] + lost[1:][-1:]:

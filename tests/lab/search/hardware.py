@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import subprocess
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -25,6 +26,8 @@ class Hardware:
         """The volumes of each host that were replaced in this round."""
         self.has_lost_power = False
         """Whether a host has done so in this round, without a shutdown."""
+        self.all_off_at_s: list[float] = []
+        """When the last running host lost its power."""
         self.has_had_io_threads = False
         self._outages, self._stops = Counter[Host](), Counter[tuple[Host, str]]()
         self._fsyncs = {host: SlowFsync(host.machine.directory) for host in hosts}
@@ -58,6 +61,8 @@ class Hardware:
             self._outages.update(hosts)
             for service in (one for host in running for one in host.services.values()):
                 service.signal_all(signal.SIGSTOP)
+            if running and not any(map(self.is_on, self.volumes)):
+                self.all_off_at_s.append(time.monotonic())
             for volume in (one for host in running for one in self.volumes[host].values()):
                 volume.lose_power()
             for host in running:

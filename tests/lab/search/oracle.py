@@ -25,6 +25,8 @@ READS = {
     "array": ("ARSCAN", 0, 10_000),
 }
 FIELD_EXPIRY = frozenset(("hexpire", "hexpireat", "hpexpire", "hpexpireat", "hgetex", "hsetex"))
+UNFLUSHED_S = 2
+"""``appendfsync everysec`` can lose the writes of this long."""
 Dataset = dict[tuple[int, str], Any]
 """The value and the expiry time of each key, by database and name."""
 
@@ -63,6 +65,8 @@ class Evidence:
     """The loss reports that are new or have changed."""
     is_guaranteed: bool = True
     """Whether the durable guarantee applies, by the exceptions in docs/durability.md."""
+    all_off_at_s: Sequence[float] = ()
+    """When all hosts lost power."""
 
 
 def read_dataset(conn: Conn) -> Dataset:
@@ -117,9 +121,10 @@ def judge(seen: Evidence) -> Iterator[Finding]:
         yield Finding("lost", f"{_listed(confirmed)} were confirmed, and are lost")
     if seen.stale_reads and seen.is_guaranteed:
         yield _stale(seen.stale_reads)
-    for server in {one.server for one in lost}:
+    unexplained = [one for one in lost if not _is_of_the_last_second(one, seen)]
+    for server in {one.server for one in unexplained}:
         reports = [one for one in seen.reports if server in (None, one["server"].rpartition(":")[0])]
-        if denial := _denial([one for one in lost if one.server == server], reports):
+        if denial := _denial([one for one in unexplained if one.server == server], reports):
             yield Finding("unreported", denial)
     for database in sorted({database for database, _ in seen.data}):
         begun, ended, plain = (_counts(seen.data, database, key) for key in (BEGUN, ENDED, PLAIN))
@@ -146,6 +151,15 @@ def judge_copies(
 
 def _stale(reads: Sequence[int]) -> Finding:
     return Finding("stale-read", f"reads missed the confirmed writes {sorted({*reads})[:5]}")
+
+
+def _is_of_the_last_second(write: Write, seen: Evidence) -> bool:
+    """A report that the last second before a blackout may be missing is about all writes of that time. It names one
+    master, but a switchover may have passed them from one to another."""
+    is_admitted = any(one["confirmed"] == "at-risk" for one in seen.reports)
+    return is_admitted and any(
+        write.sent_at_s <= at_s <= write.replied_at_s + UNFLUSHED_S for at_s in seen.all_off_at_s
+    )
 
 
 def _denial(lost: Sequence[Write], reports: Sequence[Mapping[str, Any]]) -> str | None:

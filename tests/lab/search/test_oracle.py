@@ -82,3 +82,15 @@ def test_only_the_hashes_of_a_redis_with_expiring_fields_may_differ() -> None:
 def test_a_split_brain_needs_a_write_between_two_of_another_master(servers: str, expected: bool) -> None:
     writes = [write(number, server) for number, server in enumerate(servers)]
     assert has_split_brain(writes, [one for one in writes if one.server == "a"]) is expected
+
+
+@pytest.mark.parametrize(
+    ("confirmed", "all_off_at_s", "is_reported"),
+    [("at-risk", [3], True), ("unknown", [3], False), ("at-risk", [], False), ("at-risk", [1, 5], False)],
+)
+def test_only_the_last_second_before_a_blackout_may_be_reported_for_another_master(
+    confirmed: str, all_off_at_s: list[float], is_reported: bool
+) -> None:
+    writes, reports = [write(2, "b", confirmed=False)], [ADMITS | {"confirmed": confirmed}]
+    findings = judge(Evidence(data=data(), writes=writes, reports=reports, all_off_at_s=all_off_at_s))
+    assert [one.kind for one in findings] == ([] if is_reported else ["unreported"])
