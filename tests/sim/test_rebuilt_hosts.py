@@ -553,3 +553,44 @@ def test_an_added_server_revives_a_replaced_master_but_both_copies_stay() -> Non
     added.restart(site.cluster.new_id(), empty=True)
     site.advance(40)
     assert_that_both_copies_stay(site, lambda: site.restart(new.address), new)
+
+
+def most_sentinels_forget_the_master(*, authenticates: bool) -> Site:
+    """The master on the third host has a write of its own, and stays down. Only its sentinel knows that it exists."""
+    site = Site(0, authenticates=authenticates)
+    switch_over(site, 2)
+    site.power_off(0, 1)
+    site.written = site.write(site.servers[2])
+    site.advance(3)
+    site.power_off(2)
+    for name in site.sentinels[:2]:
+        site.lose_state(name, site.servers[0])
+    site.boot(0)
+    site.boot(1, wait_s=10)
+    site.restart("s3")
+    return site
+
+
+def reports_on_the_third_host(site: Site) -> set[tuple[str, str, bool]]:
+    reports = [(one.sentinel, one.event) for one in site.events if isinstance(one.event, e.DataLossAssessed)]
+    return {
+        (by, one.loss.verdict, one.loss.suspected) for by, one in reports if one.subject.host == site.servers[2].host
+    }
+
+
+def test_a_leader_without_state_reports_the_master_that_it_replaces() -> None:
+    site = most_sentinels_forget_the_master(authenticates=True)
+    site.advance(10)
+    *_, leader = (one.sentinel for one in site.events if isinstance(one.event, e.LeaderElected))
+    assert leader != "s3" and (leader, "unknown", True) in reports_on_the_third_host(site)
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="only a leader recalls a master, and this one has never heard of it")
+def test_a_master_is_reported_although_a_failover_of_another_one_displaces_it() -> None:
+    site = most_sentinels_forget_the_master(authenticates=False)
+    site.failover("s1")
+    site.advance(10)
+    site.restart(site.servers[2])
+    site.advance(30)
+    assert site.is_lost(site.written)
+    assert reports_on_the_third_host(site)

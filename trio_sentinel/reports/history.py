@@ -113,7 +113,8 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     amount: str = ""
     """How many writes were lost, as text."""
     replid: str
-    """The replication ID under which it was written. Empty for a clean stop whose ID is not known."""
+    """The replication ID under which it was written. Empty for a clean stop whose ID is not known, and ``unknown-N``
+    for a master of epoch N that the sentinel has never reached."""
     epoch: int | None = None
     """The last configuration epoch in which the master wrote that ID."""
     bytes: int | None = None

@@ -8,7 +8,7 @@ from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe.history import datasets
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
-from trio_sentinel.model.records.loss import Holding, Mark
+from trio_sentinel.model.records.loss import UNKNOWN_REPLID, Holding, Mark
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
@@ -95,19 +95,23 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
 
 
 def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObservation) -> None:
-    """Every sentinel may have started after the master failed. So the leader takes what that master had from the
-    ledger. This waits for the promotion, because ``evidence.py`` must judge a master only by what it has reported."""
+    """Every sentinel may have started after the master failed, and the leader may have lost its state too. But every
+    failover has a leader, so it always reports the old master: by the ledger if it has one, and otherwise as unknown.
+    This waits for the promotion, because ``evidence.py`` must judge a master only by what it has reported."""
     running, at_master, ledger = master.failover, s.server(master), master.ledger
     if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
         return
-    if not ledger.entries or ledger.entries[-1].epoch >= running.epoch or imports.copies_outside_server(s, master):
+    if any(one.epoch >= running.epoch for one in ledger.entries) or imports.copies_outside_server(s, master):
         return  # the newest entry is not about the old master's data
-    replid = ledger.entries[-1].replid
+    # In durable mode, an older entry stands for a master that has confirmed nothing.
+    is_recorded = any(one.epoch >= master.config_epoch or s.confirmations(master) for one in ledger.entries)
+    replid = ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_REPLID}{master.config_epoch}"
+    is_known = replid in at_master.holdings if is_recorded else any(one.wrote for one in at_master.holdings.values())
     has_rejoined = promoted.replid in at_master.holdings  # then its report is made, and has dropped that holding
-    if replid not in at_master.holdings and not has_rejoined:
+    if not (is_known or has_rejoined):
         run_id = next((one.run_id for one in ledger.processes if one.address == master.address), None)
         held = Holding(offset=ledger.head, run_id=run_id, reached_at_ms=s.now_ms, wrote=True, failed=True)
-        held.was_replicated = promoted.address not in dict(ledger.out_of_sync)
+        held.was_replicated = is_recorded and promoted.address not in dict(ledger.out_of_sync)
         at_master.holdings = {replid: held} | at_master.holdings  # the oldest comes first
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, Fork, Point, ancestry
-from trio_sentinel.model.records.loss import Holding, Loss, Mark, SalvageResult, Verdict
+from trio_sentinel.model.records.loss import UNKNOWN_REPLID, Holding, Loss, Mark, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -143,7 +143,7 @@ def diverged(
         and is_measurable(replid, one)
         and (was_master or one.offset > NO_STREAM)  # else its file may have grown under a newer ID, unseen
         and (
-            (one.wrote and (one.had_keys or replid in master.ledger.replids))
+            (one.wrote and (one.had_keys or replid in master.ledger.replids or replid.startswith(UNKNOWN_REPLID)))
             or diverged_bytes(s, master, kept, [Point(replid, one.offset)])
         )
     }
