@@ -61,6 +61,19 @@ def test_it_stays_if_it_may_have_the_only_copy_of_a_confirmed_write() -> None:
     assert_recovers(made)
 
 
+def test_it_stays_if_the_name_of_the_other_server_does_not_resolve() -> None:
+    made = deployment()
+    old, firewalled, other = servers(made)
+    firewalled.priority = 1
+    made.advance(11.05)
+    block(made, firewalled)
+    made.kill(old.address, power=True)
+    for sentinel in made.cluster.sentinels.values():
+        sentinel.engine.observations.unresolvable.add(other.address.host)
+    made.advance(40)
+    assert [one.address for one in happened(made, e.ReplicaSelected)] == [firewalled.address]
+
+
 def test_two_such_servers_do_not_take_turns() -> None:
     made = deployment()
     old, *others = servers(made)

@@ -32,13 +32,15 @@ def fails_to_connect(s: Situation, master: Master, replica: ServerObservation, t
 
 
 def is_locking_out(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether no replica has connected to a server since its promotion, although one keeps trying."""
+    """Whether no replica has connected to a server since its promotion, although one keeps trying. A replica whose own
+    name does not resolve shows nothing: DNS may be down, and then no other master could be reached either."""
     known = observed.durability
     if not known.as_master or observed.listed or observed.replid not in known.unreplicated:
         return False
     others = (s.server(master, one) for one in (master.address, *master.replicas) if one != observed.address)
     return any(
         one.command.open
+        and one.address.host not in s.observations.unresolvable
         and (one.info_at_ms or 0) - one.conf_changed_at_ms >= CONNECTING_MS
         and fails_to_connect(s, master, one, observed.address)
         for one in others
