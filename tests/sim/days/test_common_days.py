@@ -41,7 +41,14 @@ RETURNS_EMPTY_AT_THE_ATTEMPT = day(
     replicas=1,
     persistence=("none",),
 )
+RETURNS_EMPTY_AFTER_THE_ATTEMPT = day(
+    fault(Kind.POWER_FAILURE, MASTER, 6, 47),
+    fault(Kind.STOP, MASTER, 32, 100, saves=True),
+    replicas=1,
+    persistence=("none",),
+)
 ROWS = {
+    "late vote of a cache": (RETURNS_EMPTY_AFTER_THE_ATTEMPT, (waits, "is_candidate_early"), Harm.LOSS),
     "new sentinel of a cache": (RETURNS_EMPTY_AT_THE_ATTEMPT, (waits, "is_candidate_early"), Harm.LOSS),
     "new sentinel": (RETURNS_WITH_ITS_SENTINEL, (waits, "is_candidate_early"), Harm.LOSS),
     "saved cache": (SAVED_CACHE, (waits, "earliest_promotion_ms"), Harm.LOSS),

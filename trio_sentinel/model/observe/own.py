@@ -42,6 +42,6 @@ def note_vote_request(s: Situation, master: Master, candidate: RunId, epoch: Epo
 
 
 def note_refused_vote(s: Situation, master: Master, epoch: Epoch) -> None:
-    """A candidate gets no vote because of a pause. Others may still elect it."""
+    """A candidate gets no vote, because of a pause or because it is early. Others may still elect it."""
     observed = s.observations.masters[master.name]
     observed.vote_refused_at_ms, observed.vote_refused_epoch = s.now_ms, max(observed.vote_refused_epoch, epoch)

@@ -14,9 +14,9 @@ from trio_sentinel.model.values import Millis, Role
 
 RECONNECT_MS: Final = 8000
 """Stock may need this long to reach a host that was silent. It lets an attempt hang for 15 s, while TCP backs off."""
-JOIN_MS: Final = 2000
-"""A peer that is reached this long after an attempt has begun may still take part in it. Stock asks once a second, and
-this sentinel reconnects as often."""
+JOIN_MS: Final = 15_000
+"""A peer that is reached this long after an attempt has begun may still vote in it, and then pauses too: stock's
+request waits for as long as its connection attempt hangs."""
 
 
 def marked_down_at_ms(s: Situation, master: Master) -> Millis:

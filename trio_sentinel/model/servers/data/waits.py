@@ -15,7 +15,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS
 from trio_sentinel.model.servers import identity, stock_attempts, zones
 from trio_sentinel.model.servers.data import evidence, positions, power_failures
 from trio_sentinel.model.servers.data.ranking import AWAY, WAIT_MS, Ranking, disqualified, rank, staleness
-from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.situation import LEAST_ELECTION_MS, Situation
 from trio_sentinel.model.state import FailoverMode, Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId
 
@@ -53,13 +53,16 @@ def earliest_promotion_ms(s: Situation, master: Master, replica: Replica) -> Mil
 
 
 def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
-    """Whether to withhold the vote from a peer that has returned between the master's failure and stock's attempt. It
-    counts from its own start, but a stock sentinel in its place would have voted in that attempt, and paused."""
-    at_master, attempt_at_ms = s.server(master), s.observations.masters[master.name].stock_attempt_at_ms
-    if s.confirmations(master) or not master.o_down or at_master.wrote_at_ms is None or candidate not in master.peers:
+    """Whether to withhold the vote from a peer that has returned since the master's failure, in time for stock's
+    attempt. It counts from its own start, but a stock sentinel in its place would have voted there, and paused."""
+    at_master, timer = s.server(master), s.observations.masters[master.name]
+    if s.confirmations(master) or at_master.wrote_at_ms is None or candidate not in master.peers:
         return False
+    if not master.o_down:  # the master's return must not release the votes before the candidate has noticed it too
+        earlier_ms = min(at_master.came_back_at_ms, timer.vote_refused_at_ms)
+        return earlier_ms > 0 and s.now_ms - earlier_ms < LEAST_ELECTION_MS
     returned_at_ms = s.peer(candidate).command.opened_at_ms or 0
-    if not at_master.last_ok_at_ms < returned_at_ms <= attempt_at_ms + stock_attempts.JOIN_MS:
+    if not at_master.last_ok_at_ms < returned_at_ms <= timer.stock_attempt_at_ms + stock_attempts.JOIN_MS:
         return False
     if (best := rank(s, master).best) is not None:
         return s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
