@@ -87,6 +87,12 @@ def test_a_late_replica_is_promoted_when_stock_would_if_the_master_stays_away() 
     assert not (verdict.is_slower or verdict.is_faster)
 
 
+def test_the_attempt_of_a_sentinel_that_returns_late_begins_the_pause_again() -> None:
+    faults = fault(Kind.POWER_FAILURE, REPLICA, 1, 48, loading_ms=25_000), fault(Kind.STOP, MASTER, 15, 140)
+    verdict = verdict_on(day(*faults, replicas=1))
+    assert (verdict.is_writable, verdict.harms, verdict.broken) == (True, set(), None)
+
+
 def test_an_election_goes_on_although_a_slow_disk_silences_the_voter() -> None:
     verdict = verdict_on(day_of(9940990, "default"))
     assert verdict.is_writable and not verdict.is_slower

@@ -10,7 +10,7 @@ from typing import Final
 
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Millis, Role
+from trio_sentinel.model.values import Millis, Role, RunId
 
 RECONNECT_MS: Final = 8000
 """Stock may need this long to reach a host that was silent. It lets an attempt hang for 15 s, while TCP backs off."""
@@ -40,6 +40,17 @@ def first_with_majority(s: Situation, master: Master) -> Millis:
     since_ms = up[master.votes_needed - 1] if len(up) >= master.votes_needed else s.now_ms
     next_ms = s.observations.masters[master.name].stock_attempt_at_ms
     return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), since_ms)
+
+
+def of_returned_peer(s: Situation, master: Master, candidate: RunId) -> Millis | None:
+    """A peer that has missed the attempt makes one of its own, and each voter's pause begins again. Returns when, if
+    that is the attempt in which the peer now asks for a vote."""
+    if not master.o_down or candidate not in master.peers:
+        return None
+    returned_at_ms = s.opinion(master, candidate).came_back_at_ms
+    has_missed = returned_at_ms > s.observations.masters[master.name].stock_attempt_at_ms + JOIN_MS
+    at_ms = min(s.now_ms, returned_at_ms + master.settings.down_after_ms)
+    return at_ms if has_missed and s.now_ms - at_ms <= JOIN_MS else None
 
 
 def following(master: Master, attempt_at_ms: Millis, at_ms: Millis) -> Millis:
