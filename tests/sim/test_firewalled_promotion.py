@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from tests.sim.test_durable import assert_recovers, deployment, happened, master, servers
@@ -61,17 +63,26 @@ def test_it_stays_if_it_may_have_the_only_copy_of_a_confirmed_write() -> None:
     assert_recovers(made)
 
 
-def test_it_stays_if_the_name_of_the_other_server_does_not_resolve() -> None:
-    made = deployment()
+class NamedDeployment(Deployment):
+    def _add_server(self, number, master, min_replicas):
+        self.cluster.network.names.add(f"db{number}.example", f"10.9.0.{number}")
+        with patch("trio_sentinel.sim.deployment.SERVER_HOST", "db{}.example"):
+            return super()._add_server(number, master, min_replicas)
+
+
+def test_it_stays_for_as_long_as_no_name_resolves() -> None:
+    made = NamedDeployment(durable=1, down_after_s=5)
     old, firewalled, other = servers(made)
-    firewalled.priority = 1
+    firewalled.priority, names = 1, made.cluster.network.names
+    made.start_writing()
     made.advance(11.05)
+    names.failing |= set(names.addresses)
     block(made, firewalled)
     made.kill(old.address, power=True)
-    for sentinel in made.cluster.sentinels.values():
-        sentinel.engine.observations.unresolvable.add(other.address.host)
-    made.advance(40)
+    made.advance(60)
     assert [one.address for one in happened(made, e.ReplicaSelected)] == [firewalled.address]
+    names.failing.clear()
+    made.advance_until(lambda: other.accepts_writes, 40)
 
 
 def test_two_such_servers_do_not_take_turns() -> None:

@@ -583,6 +583,8 @@ def test_a_leader_without_state_reports_the_master_that_it_replaces() -> None:
     site.advance(10)
     *_, leader = (one.sentinel for one in site.events if isinstance(one.event, e.LeaderElected))
     assert leader != "s3" and (leader, "unknown", True) in reports_on_the_third_host(site)
+    losses = (one.event.loss for one in site.events if isinstance(one.event, e.DataLossAssessed))
+    assert ("unknown-1", 1) in {(one.replid, one.epoch) for one in losses}
 
 
 @pytest.mark.xfail(raises=AssertionError, reason="only a leader recalls a master, and this one has never heard of it")

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.records.loss import Confirmed, summary_of
+from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Confirmed, summary_of
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 
@@ -55,10 +55,15 @@ def located(loss: DataLoss, sentinel: str) -> DataLoss:
 
 
 def best_losses(losses: Iterable[DataLoss]) -> tuple[DataLoss, ...]:
-    """One report for each server and replication ID, oldest first: the best informed of all sentinels and times."""
+    """One report for each server and replication ID, oldest first: the best informed of all sentinels and times. A
+    report without the ID joins another one about the same server and epoch."""
     groups: dict[tuple[str, str, str], list[DataLoss]] = {}
-    for loss in losses:
-        groups.setdefault((loss.master, loss.server, loss.replid), []).append(loss)
+    reports = list(losses)
+    identified = (one for one in reports if not one.replid.startswith(UNKNOWN_PREFIX))
+    replids = {(one.master, one.server, f"{UNKNOWN_PREFIX}{one.epoch}"): one.replid for one in identified}
+    for loss in reports:
+        replid = replids.get((loss.master, loss.server, loss.replid), loss.replid)
+        groups.setdefault((loss.master, loss.server, replid), []).append(replace(loss, replid=replid))
     return tuple(sorted(map(_best, groups.values()), key=lambda loss: loss.at))
 
 

@@ -91,6 +91,12 @@ def test_the_best_report_wins_and_keeps_what_others_add() -> None:
     assert len(best_losses([LOSS, replace(LOSS, server="b:1"), replace(LOSS, replid="B")])) == 3
 
 
+def test_a_report_without_a_replication_id_joins_one_about_the_same_epoch() -> None:
+    unknown = replace(LOSS, verdict="unknown", replid="unknown-1", epoch=1, bytes=None)
+    assert [(one.verdict, one.replid) for one in best_losses([unknown, replace(LOSS, epoch=1)])] == [("lost", "A")]
+    assert len(best_losses([unknown, replace(LOSS, epoch=0)])) == 2
+
+
 def test_metrics_count_the_same_bytes_once() -> None:
     counts = LossCounts()
     for loss in (LOSS, replace(LOSS, server="b:1", bytes=25), replace(LOSS, replid="B", verdict="possible")):

@@ -40,7 +40,7 @@ def note_vote_request(s: Situation, master: Master, candidate: RunId, epoch: Epo
     """A candidate asks for a vote. If it has that vote already, this shows that it is still at work."""
     if (master.voted_for, master.leader_epoch) == (candidate, epoch) and candidate in master.peers:
         s.opinion(master, candidate).asked_for_vote_at_ms = s.now_ms
-    elif (at_ms := stock_attempts.of_returned_peer(s, master, candidate)) is not None:
+    elif (at_ms := stock_attempts.attempt_of_returned_peer(s, master, candidate)) is not None:
         s.observations.masters[master.name].stock_attempt_at_ms = at_ms
 
 

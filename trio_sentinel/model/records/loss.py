@@ -17,8 +17,8 @@ Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
 """``possible``: the amount is known, and may be only hellos, PINGs, expiry and eviction."""
 Confirmed: TypeAlias = Literal["kept", "at-risk", "unknown"]
 """What became of the writes that WAIT had confirmed. ``at-risk``: a power failure may have cut them from a file."""
-UNKNOWN_REPLID: Final = "unknown-"
-"""With its epoch, this stands for the replication ID of a master that the sentinel has never reached."""
+UNKNOWN_PREFIX: Final = "unknown-"
+"""This and its epoch stand for the replication ID of a master that the sentinel has never reached."""
 _AFTER_AMOUNT: Final[dict[Confirmed, str]] = {
     "kept": ". None of them was confirmed by WAIT",
     "at-risk": ". The last second may be missing",
@@ -172,7 +172,7 @@ class Loss(Struct, frozen=True, kw_only=True):
     """Whether clients of this master were seen to send WAIT."""
     replid: str
     """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
-    clean stop whose ID is not known. See also `UNKNOWN_REPLID`."""
+    clean stop whose ID is not known. See also `UNKNOWN_PREFIX`."""
     epoch: Epoch | None = None
     """The last configuration epoch in which the master wrote that ID; None if it never did."""
     bytes: int | None = None

@@ -14,9 +14,9 @@ from trio_sentinel.model.values import Millis, Role, RunId
 
 RECONNECT_MS: Final = 8000
 """Stock may need this long to reach a host that was silent. It lets an attempt hang for 15 s, while TCP backs off."""
-JOIN_MS: Final = 15_000
-"""A peer that is reached this long after an attempt has begun may still vote in it, and then pauses too: stock's
-request waits for as long as its connection attempt hangs."""
+LATE_VOTE_MS: Final = 15_000
+"""A peer that is reached this long after an attempt has begun may still vote in it, and then pauses too. Stock's
+request stays queued while its connection attempt hangs. We cannot know when that ends, so we assume the longest."""
 
 
 def marked_down_at_ms(s: Situation, master: Master) -> Millis:
@@ -42,15 +42,15 @@ def first_with_majority(s: Situation, master: Master) -> Millis:
     return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), since_ms)
 
 
-def of_returned_peer(s: Situation, master: Master, candidate: RunId) -> Millis | None:
-    """A peer that has missed the attempt makes one of its own, and each voter's pause begins again. Returns when, if
-    that is the attempt in which the peer now asks for a vote."""
+def attempt_of_returned_peer(s: Situation, master: Master, candidate: RunId) -> Millis | None:
+    """When a candidate that has missed the first attempt would have begun its own, which restarts each voter's pause.
+    None if it has not missed that, or returned too long ago for this to be its first election."""
     if not master.o_down or candidate not in master.peers:
         return None
     returned_at_ms = s.opinion(master, candidate).came_back_at_ms
-    has_missed = returned_at_ms > s.observations.masters[master.name].stock_attempt_at_ms + JOIN_MS
+    has_missed = returned_at_ms > s.observations.masters[master.name].stock_attempt_at_ms + LATE_VOTE_MS
     at_ms = min(s.now_ms, returned_at_ms + master.settings.down_after_ms)
-    return at_ms if has_missed and s.now_ms - at_ms <= JOIN_MS else None
+    return at_ms if has_missed and s.now_ms - at_ms <= LATE_VOTE_MS else None
 
 
 def following(master: Master, attempt_at_ms: Millis, at_ms: Millis) -> Millis:

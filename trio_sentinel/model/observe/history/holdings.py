@@ -8,7 +8,7 @@ from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe.history import datasets
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
-from trio_sentinel.model.records.loss import UNKNOWN_REPLID, Holding, Mark
+from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Holding, Mark
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
@@ -96,16 +96,16 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
 
 def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObservation) -> None:
     """Every sentinel may have started after the master failed, and the leader may have lost its state too. But every
-    failover has a leader, so it always reports the old master: by the ledger if it has one, and otherwise as unknown.
+    failover has a leader, so that one recalls the old master: from its ledger, or else without a replication ID.
     This waits for the promotion, because ``evidence.py`` must judge a master only by what it has reported."""
     running, at_master, ledger = master.failover, s.server(master), master.ledger
     if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
         return
     if any(one.epoch >= running.epoch for one in ledger.entries) or imports.copies_outside_server(s, master):
-        return  # the newest entry is not about the old master's data
-    # In durable mode, an older entry stands for a master that has confirmed nothing.
+        return  # the ledger already describes the new master, or the data was that of an import's source
+    # In durable mode, a master enters the ledger before it confirms a write. Until then, the last entry has them all.
     is_recorded = any(one.epoch >= master.config_epoch or s.confirmations(master) for one in ledger.entries)
-    replid = ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_REPLID}{master.config_epoch}"
+    replid = ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_PREFIX}{master.config_epoch}"
     is_known = replid in at_master.holdings if is_recorded else any(one.wrote for one in at_master.holdings.values())
     has_rejoined = promoted.replid in at_master.holdings  # then its report is made, and has dropped that holding
     if not (is_known or has_rejoined):

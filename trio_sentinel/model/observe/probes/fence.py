@@ -44,11 +44,9 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
     if asked_at_ms is None or s.now_ms >= asked_at_ms + period_ms:
         known.settings_asked_at_ms = asked_at_ms = s.now_ms
         effects.append(ReadSettings(observed.link, NAMES))
-        if (
-            known.as_master
-            and not is_ip(host := observed.address.host)
-            and known.good_replicas < s.state.extras.confirmations(observed.master)
-        ):
+        host = observed.address.host
+        lacks_replicas = known.as_master and known.good_replicas < s.state.extras.confirmations(observed.master)
+        if not is_ip(host) and (lacks_replicas or host in s.observations.unresolvable):
             effects.append(ResolveName(host))  # the replicas need that name, and this sentinel's connection does not
     return asked_at_ms + period_ms
 

@@ -14,11 +14,11 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, Fork, Point, ancestry
-from trio_sentinel.model.records.loss import UNKNOWN_REPLID, Holding, Loss, Mark, SalvageResult, Verdict
+from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Holding, Loss, Mark, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Millis
+from trio_sentinel.model.values import Epoch, Millis
 
 NO_STREAM: Final = 1
 """The offset of a replica that has started from an append-only file."""
@@ -143,7 +143,7 @@ def diverged(
         and is_measurable(replid, one)
         and (was_master or one.offset > NO_STREAM)  # else its file may have grown under a newer ID, unseen
         and (
-            (one.wrote and (one.had_keys or replid in master.ledger.replids or replid.startswith(UNKNOWN_REPLID)))
+            (one.wrote and (one.had_keys or replid in master.ledger.replids or replid.startswith(UNKNOWN_PREFIX)))
             or diverged_bytes(s, master, kept, [Point(replid, one.offset)])
         )
     }
@@ -261,7 +261,7 @@ def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why:
     loss = Loss(
         verdict=verdict,
         replid=replid,
-        epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
+        epoch=_last_epoch(master, replid),
         bytes=None if verdict == "unknown" else tail.size,
         exact=tail.is_exact,
         commands=None if salvage.commands and tail.is_estimated else salvage.commands,
@@ -278,6 +278,12 @@ def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why:
         not_salvaged=salvage.problem,
         where="" if salvage.path or salvage.problem else _where(s, pending, tail),
     )
+
+
+def _last_epoch(master: Master, replid: str) -> Epoch | None:
+    if replid.startswith(UNKNOWN_PREFIX):
+        return int(replid.removeprefix(UNKNOWN_PREFIX))
+    return next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None)
 
 
 def _where(s: Situation, is_down: bool, tail: _Tail) -> str:

@@ -54,15 +54,16 @@ def earliest_promotion_ms(s: Situation, master: Master, replica: Replica) -> Mil
 
 def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
     """Whether to withhold the vote from a peer that has returned since the master's failure, in time for stock's
-    attempt. It counts from its own start, but a stock sentinel in its place would have voted there, and paused."""
+    attempt. It counts from its own start, but a stock sentinel in its place would have voted there, and paused.
+    If the master returns, recent refusals last a little longer, so that the candidate notices that first."""
     at_master, timer = s.server(master), s.observations.masters[master.name]
     if s.confirmations(master) or at_master.wrote_at_ms is None or candidate not in master.peers:
         return False
-    if not master.o_down:  # the master's return must not release the votes before the candidate has noticed it too
-        earlier_ms = min(at_master.came_back_at_ms, timer.vote_refused_at_ms)
-        return earlier_ms > 0 and s.now_ms - earlier_ms < LEAST_ELECTION_MS
+    if not master.o_down:
+        moments = at_master.came_back_at_ms, timer.vote_refused_at_ms
+        return all(at_ms > 0 and s.now_ms - at_ms < LEAST_ELECTION_MS for at_ms in moments)
     returned_at_ms = s.peer(candidate).command.opened_at_ms or 0
-    if not at_master.last_ok_at_ms < returned_at_ms <= timer.stock_attempt_at_ms + stock_attempts.JOIN_MS:
+    if not at_master.last_ok_at_ms < returned_at_ms <= timer.stock_attempt_at_ms + stock_attempts.LATE_VOTE_MS:
         return False
     if (best := rank(s, master).best) is not None:
         return s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
