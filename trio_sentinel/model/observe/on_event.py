@@ -243,7 +243,7 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
     restart_clocks(s, event.subject.master, but=promoted)
     follows = isinstance(event, e.MasterSwitched) and event.follows
     timer.followed, timer.followed_at_ms = (timer.followed + 1 if follows else 0), s.now_ms
-    timer.stock_attempt_at_ms = 0
+    timer.stock_attempt_at_ms = timer.stock_paused_until_ms = 0
     if isinstance(event, e.MasterSwitched) and event.only_in_file:
         lineage.forget_all(s, event.subject.master)
     if isinstance(event, e.MasterSwitched):

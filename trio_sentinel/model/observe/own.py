@@ -41,7 +41,7 @@ def note_vote_request(s: Situation, master: Master, candidate: RunId, epoch: Epo
     if (master.voted_for, master.leader_epoch) == (candidate, epoch) and candidate in master.peers:
         s.opinion(master, candidate).asked_for_vote_at_ms = s.now_ms
     elif (at_ms := stock_attempts.attempt_of_returned_peer(s, master, candidate)) is not None:
-        s.observations.masters[master.name].stock_attempt_at_ms = at_ms
+        s.observations.masters[master.name].stock_paused_until_ms = at_ms + 2 * master.settings.failover_timeout_ms
 
 
 def note_refused_vote(s: Situation, master: Master, epoch: Epoch) -> None:

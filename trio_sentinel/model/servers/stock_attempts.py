@@ -38,7 +38,8 @@ def first_with_majority(s: Situation, master: Master) -> Millis:
     """The first attempt for which enough sentinels are up, if the quorum goes on agreeing, or does so now."""
     up = sorted([0, *(s.opinion(master, one).came_back_at_ms for one, peer in master.peers.items() if not peer.s_down)])
     since_ms = up[master.votes_needed - 1] if len(up) >= master.votes_needed else s.now_ms
-    next_ms = s.observations.masters[master.name].stock_attempt_at_ms
+    timer = s.observations.masters[master.name]
+    next_ms = max(timer.stock_attempt_at_ms, timer.stock_paused_until_ms)
     return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), since_ms)
 
 
