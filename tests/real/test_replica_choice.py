@@ -53,6 +53,8 @@ def test_priority_decides_and_zero_forbids(lab: Lab) -> None:
 def fall_behind(lab: Lab, master: DataServer, lagging: DataServer, current: DataServer) -> None:
     """Kill `master` when `current` has everything and `lagging`, which goes on running, has not."""
     megabyte = "x" * 1_000_000
+    master.ask("SET", "first", "1")
+    lab.wait_until(lambda: lagging.client.exists("first"), "the stream has begun")
     lagging.stop()
     for number in range(48):  # more than the kernel buffers on the way to a process that does not read
         master.ask("SET", f"bulk:{number}", megabyte)
