@@ -203,6 +203,16 @@ def test_a_master_that_never_answered_is_reported_before_the_sentinels_can_resta
     assert happened(made, e.DataLossAssessed)
 
 
+def test_a_silent_master_is_reported_at_its_failover_although_its_connections_are_open() -> None:
+    made = Deployment(down_after_s=5)
+    old = made.master
+    made.write(old)
+    made.freeze(old)
+    made.wait_master(other_than=old)
+    made.advance(1)
+    assert happened(made, e.DataLossAssessed)
+
+
 def test_a_rescue_is_reported_although_the_sentinels_last_saw_an_empty_master() -> None:
     made = Deployment(durable=1, down_after_s=3)
     old, survivor, other = servers(made)

@@ -80,13 +80,16 @@ def is_fork_known(s: Situation, master: Master, replid: str) -> bool:
 
 
 def is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replaced master is down, and that has not been reported."""
+    """Whether a replaced master is down, and that has not been reported. Its silence before the switch counts, because
+    what this sentinel knows of it would not survive a restart."""
     holdings = observed.holdings.values()
     is_unreported = any(one.wrote for one in holdings) and not any(one.announced for one in holdings)
     if observed.is_configured_master or not is_unreported:
         return False
     closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or 0)
-    return closed_ms > GONE_MS or master.replicas[observed.address].s_down
+    is_silent = s.now_ms - observed.last_ok_at_ms + observed.uncounted_silence_ms > master.settings.down_after_ms
+    is_down = master.replicas[observed.address].s_down or (is_silent and any(one.failed for one in holdings))
+    return closed_ms > GONE_MS or is_down
 
 
 def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:
