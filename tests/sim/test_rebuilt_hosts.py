@@ -9,6 +9,9 @@ from tests.sim.test_durable import report, servers
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records import provenance
+from trio_sentinel.model.records.ledger import Ledger
+from trio_sentinel.model.servers import overwrites
+from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Origin
 from trio_sentinel.serve import rules
@@ -596,3 +599,63 @@ def test_a_master_is_reported_although_a_failover_of_another_one_displaces_it() 
     site.advance(30)
     assert site.is_lost(site.written)
     assert reports_on_the_third_host(site)
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+@pytest.mark.parametrize("has_ledger", [True, False])
+def test_a_replaced_master_comes_after_a_replica_of_its_successor(has_ledger, has_bug, monkeypatch) -> None:
+    """All hosts lose power just after a partition has healed. The leader is on the old master's host, and has never
+    reached the successor, whose disk is gone."""
+    if has_bug:
+        monkeypatch.setattr(overwrites, "outdated", lambda *_: set())
+    site = Site(0)
+    old = servers(site)[0]
+    old.priority = 10  # so that it wins a tie
+    site.partition([old.address, "s1"])
+    new = site.servers.index(site.wait_master(other_than=old.address))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(1)
+    site.kill(old.address, power=True)
+    site.kill(site.servers[new], power=True)
+    site.heal()
+    site.advance_until(lambda: site.master_address("s1") != old.address)
+    site.advance(0.1)
+    site.power_off(3 - new)
+    site.kill("s1", power=True)
+    site.kill(site.sentinels[new], power=True)
+    if not has_ledger:
+        leader = site._sentinel("s1")
+        leader.disk = replace(leader.disk, masters=(replace(leader.disk.masters[0], ledger=Ledger(), histories=()),))
+    site.boot(3 - new, wait_s=2)
+    site.boot(0, wait_s=30)
+    site.boot(new, rebuilt=True, wait_s=30)
+    assert [one.sentinel for one in site.events if isinstance(one.event, e.ReplicaSelected)][1] == "s1"
+    assert all(site.copies()) is not has_bug
+
+
+def test_a_wrong_estimate_of_two_lagging_files_is_reported_as_a_loss() -> None:
+    """No replica has followed the last master, whose disk is gone. The two other files have the same provenance, and
+    the leader's last INFO of the replaced master is older than that of a replica which had stopped before it."""
+    site = Site(0)
+    old = site.servers[0]
+    site.kill(site.servers[2], power=True)
+    site.advance(3)
+    site.written = site.write(old)
+    site.advance(1)
+    site.partition([old, "s1"])
+    new = site.wait_master(other_than=old)
+    site.advance(12)
+    site.kill(old, power=True)
+    site.kill(new, power=True)
+    site.heal()
+    site.advance_until(lambda: site.master_address("s1") == new)
+    site.advance(0.1)
+    for name in site.sentinels:
+        site.kill(name, power=True)
+    site.boot(0, wait_s=2)
+    site.boot(2, wait_s=40)
+    site.boot(1, rebuilt=True, wait_s=30)
+    assert site.is_lost(site.written)
+    reports = [one.event for one in site.events if isinstance(one.event, e.DataLossAssessed)]
+    assert any(one.loss.why == file_starts.OF_A_FLUSHED_REPLICA for one in reports)

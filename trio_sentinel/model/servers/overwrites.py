@@ -1,7 +1,9 @@
 """The check before a sentinel makes a server copy a master (``records/provenance.py``). It reads only what the two
-servers report, and nothing that an election has found out."""
+servers report, and nothing that an election has found out. The ranking asks it too, to avoid a refused master."""
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records import provenance
@@ -27,6 +29,14 @@ def conflict(s: Situation, master: Master, server: Address, to: Address) -> Conf
     if _has_nothing_to_lose(observed, target) or rescued(s, master) == to:
         return None
     return provenance.conflict(_provenance_of(observed), _provenance_of(target))
+
+
+def outdated(s: Situation, master: Master, servers: Collection[Address]) -> set[Address]:
+    """The servers whose data is from before a failover or restore that another of them has been through. A server takes
+    a provenance before the data arrives, so only a settled one is evidence."""
+    reported = {one: its for one in servers if (its := _provenance_of(s.server(master, one))) is not None}
+    pairs = ((one, later) for later, its in reported.items() if its.is_settled for one in reported)
+    return {one for one, later in pairs if conflict(s, master, later, one) and not conflict(s, master, one, later)}
 
 
 def is_held(s: Situation, master: Master, server: Address) -> bool:

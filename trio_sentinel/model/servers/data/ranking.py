@@ -19,7 +19,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, with_error
 from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.records.override_kinds import Drain
-from trio_sentinel.model.servers import connectivity, identity, overrides, relays, role_changes, zones
+from trio_sentinel.model.servers import connectivity, identity, overrides, overwrites, relays, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
 from trio_sentinel.model.servers.data import evidence, flushing, positions, power_failures
@@ -66,6 +66,8 @@ class Rank(NamedTuple):
     """It is not among the replicas that are ahead of a restarted master."""
     keeps_failing: bool
     """Its promotion has failed MOST_FAILURES times."""
+    outdated: bool
+    """It is not in sync, and by their provenance another one has been through a later failover."""
     position: Position
     """How much of the master's timeline it has."""
     out_of_sync: bool
@@ -311,6 +313,9 @@ def rank(
             ranks[replica.address] = key._replace(priority=0) if rescue else key
     if not ranks:
         return Ranking(None, refused, {})
+    for one in overwrites.outdated(s, master, ranks):
+        if ranks[one].out_of_sync:  # one that is in sync has the master's latest writes, whatever a detached server has
+            ranks[one] = ranks[one]._replace(outdated=True)
     if moved or s.server(master).loading:
         most = max(-key.offset for key in ranks.values())
         ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most, moved)) for one, key in ranks.items()}
@@ -338,6 +343,7 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         no_data=_lacks_data(s, master, replica),
         no_successor=False,
         keeps_failing=failures >= MOST_FAILURES,
+        outdated=False,
         position=(-NO_END,) if streaming else tuple([-offset for offset in position]),
         out_of_sync=not in_sync,
         recorded_out_of_sync=not in_sync and positions.is_recorded_out_of_sync(master, replica),
@@ -389,7 +395,7 @@ def _why_behind(
     match next(differs, "run_id"):
         case "no_data":
             return because(Code.EMPTY)
-        case "no_successor":
+        case "no_successor" | "outdated":
             return because(Code.OLDER_DATA)
         case "keeps_failing" | "failures":
             return because(Code.PROMOTION_FAILED)
