@@ -659,3 +659,21 @@ def test_a_wrong_estimate_of_two_lagging_files_is_reported_as_a_loss() -> None:
     assert site.is_lost(site.written)
     reports = [one.event for one in site.events if isinstance(one.event, e.DataLossAssessed)]
     assert any(one.loss.why == file_starts.OF_A_FLUSHED_REPLICA for one in reports)
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="only the journal remembers that a replaced master was not compared")
+def test_a_replaced_master_is_reported_again_if_a_power_failure_erases_the_first_report() -> None:
+    """The sentinels have saved the new master, but their journals are not flushed yet."""
+    site = Site(0)
+    old = site.servers[0]
+    site.partition([old, "s1"])
+    site.wait_master(other_than=old)
+    site.advance(0.3)
+    site.power_off(0, 1, 2)
+    site.heal()
+    erased = len(site.events)
+    site.boot(1, wait_s=20)
+    site.boot(0)
+    site.boot(2, wait_s=60)
+    reports = [one.event for one in site.events[erased:] if isinstance(one.event, e.DataLossAssessed)]
+    assert old.host in {one.subject.host for one in reports}
