@@ -661,7 +661,6 @@ def test_a_wrong_estimate_of_two_lagging_files_is_reported_as_a_loss() -> None:
     assert any(one.loss.why == file_starts.OF_A_FLUSHED_REPLICA for one in reports)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="only the journal remembers that a replaced master was not compared")
 def test_a_replaced_master_is_reported_again_if_a_power_failure_erases_the_first_report() -> None:
     """The sentinels have saved the new master, but their journals are not flushed yet."""
     site = Site(0)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model.records.ledger import Entry, Ledger
+from trio_sentinel.model.records.loss import written_in
 from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.state import (
     AnnouncedHandover,
@@ -256,9 +257,9 @@ def _history_found(state: SentinelState, event: e.HistoryFound) -> None:
 def _in_sync_changed(state: SentinelState, event: e.InSyncChanged) -> None:
     master = _master(state, event)
     superseded = tuple([address for address, _ in event.out_of_sync if address in master.ledger.superseded])
-    master.ledger = replace(
-        master.ledger, out_of_sync=event.out_of_sync, head=event.head, superseded=superseded, missed=event.missed
-    )
+    failed = tuple([one for one in master.ledger.failed if one[0] in dict(event.out_of_sync)])
+    ledger = replace(master.ledger, superseded=superseded, failed=failed)
+    master.ledger = replace(ledger, out_of_sync=event.out_of_sync, head=event.head, missed=event.missed)
 
 
 def _holders_changed(state: SentinelState, event: e.HoldersChanged) -> None:
@@ -293,8 +294,18 @@ def _role_reported(state: SentinelState, event: e.RoleReported) -> None:
     server.role_since_ms = event.at_ms
 
 
+def _enter_failure(state: SentinelState, master: Master) -> None:
+    """The master is being replaced. Unless that is a switchover, it may have writes that its successor lacks."""
+    is_forced = master.failover is not None and not master.failover.is_switchover
+    if (master.s_down or is_forced) and master.role is Role.MASTER and master.address not in dict(master.ledger.failed):
+        replid = written_in(master.ledger, master.config_epoch, is_durable=state.extras.confirmations(master.name) > 0)
+        master.ledger = replace(master.ledger, failed=(*master.ledger.failed, (master.address, replid)))
+
+
 def _master_switched(state: SentinelState, event: e.MasterSwitched) -> None:
     master = _master(state, event)
+    if master.current_address != event.new:  # its leader has entered it at the promotion
+        _enter_failure(state, master)
     _start_afresh(master, event.at_ms)
     if event.by is not None:
         master.changing_since_ms = event.at_ms
@@ -473,6 +484,8 @@ def _promotion_sent(state: SentinelState, event: e.PromotionSent) -> None:
 
 def _promotion_seen(state: SentinelState, event: e.PromotionSeen) -> None:
     master = _master(state, event)
+    if event.address != master.address:
+        _enter_failure(state, master)
     _enter_phase(master, ReconfiguringReplicas(event.address, published=False), event.at_ms)
 
 

@@ -113,7 +113,8 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
     left = (one for one in replicas if one.address not in heard or one.master_link_down_ms)
     now = {one.address: before.get(one.address, one.point) for one in left}
     missed = tuple([(address, missed_ms) for address in now if (missed_ms := _missed_ms(s, master, address))])
-    if now.keys() != before.keys() or missed != master.ledger.missed:
+    has_rejoined = any(address not in now for address, _ in master.ledger.failed)
+    if now.keys() != before.keys() or missed != master.ledger.missed or has_rejoined:
         subject = s.state.subject_of_master(master)
         yield InSyncChanged(subject=subject, out_of_sync=tuple(now.items()), head=head.offset, missed=missed)
 

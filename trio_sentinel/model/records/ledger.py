@@ -83,6 +83,9 @@ class Ledger(Struct, frozen=True):
     """Whether the master's timeline has no keys of an application, so that a copy of another server erases nothing."""
     missed: tuple[tuple[Address, Millis], ...] = ()
     """For how long the master has at least written without each of these out-of-sync replicas."""
+    failed: tuple[tuple[Address, str], ...] = ()
+    """The masters that have failed, were replaced, and have not been in sync since, each with the replication ID that
+    it wrote. They are saved with the new master's address, so a restart cannot erase the need for a loss report."""
 
     @property
     def replids(self) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import Struct
 
-from trio_sentinel.model.records.ledger import Entry, Point
+from trio_sentinel.model.records.ledger import Entry, Ledger, Point
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.values import Address, Epoch, Millis
@@ -25,6 +25,13 @@ _AFTER_AMOUNT: Final[dict[Confirmed, str]] = {
     "unknown": "",
 }
 _Moment = TypeVar("_Moment")
+
+
+def written_in(ledger: Ledger, epoch: Epoch, *, is_durable: bool) -> str:
+    """The replication ID of the master of `epoch`, or what stands for it. In durable mode, a master enters the ledger
+    before it confirms a write. Until then, the last entry has them all."""
+    is_recorded = any(one.epoch >= epoch or is_durable for one in ledger.entries)
+    return ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_PREFIX}{epoch}"
 
 
 def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Moment], str]) -> str:

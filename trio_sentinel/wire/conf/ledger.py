@@ -10,12 +10,13 @@
     # trio-sentinel memory only: NAME HOST PORT SERVER-HOST SERVER-PORT
     # trio-sentinel empty: NAME HOST PORT ID
     # trio-sentinel missed: NAME HOST PORT REPLICA-HOST REPLICA-PORT MILLISECONDS
+    # trio-sentinel failed: NAME HOST PORT OLD-MASTER-HOST OLD-MASTER-PORT ID
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last seven unchanged. So a replica is superseded, or has missed writes, only while it is
+4. Earlier versions keep the last eight unchanged. So a replica is superseded, or has missed writes, only while it is
    also out of sync.
 """
 
@@ -28,6 +29,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from trio_sentinel.model.records.ledger import Entry, Fork, Ledger, Point, Process
+from trio_sentinel.model.records.loss import UNKNOWN_PREFIX
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import lexer
@@ -35,7 +37,7 @@ from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
 SUPERSEDED, RETURNING, READER, PROCESS, MEMORY_ONLY = "superseded", "returning", "reader", "process", "memory only"
-EMPTY, MISSED = "empty", "missed"
+EMPTY, MISSED, FAILED = "empty", "missed", "failed"
 CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
@@ -48,6 +50,7 @@ _FORMS: Final = {
     MEMORY_ONLY: re.compile("[^ ]+ [0-9]{1,5}"),
     EMPTY: re.compile(_ID),
     MISSED: re.compile("[^ ]+ [0-9]{1,5} [0-9]{1,12}"),
+    FAILED: re.compile(f"[^ ]+ [0-9]{{1,5}} ({_ID}|{UNKNOWN_PREFIX}{_NUMBER})"),
     READER: re.compile("[^ ]+ 0"),
     PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
 }
@@ -88,6 +91,7 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
     for address, run_id, has_caught_up in ledger.processes:
         wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
     wanted += [(MISSED, [*map(str, (*address, missed_ms))], []) for address, missed_ms in ledger.missed]
+    wanted += [(FAILED, [*map(str, address), replid], []) for address, replid in ledger.failed]
     if ledger.is_empty and ledger.newest is not None:
         wanted.append((EMPTY, [ledger.newest], []))
     owner = b"%s %s %d" % (lexer.word(master.name), lexer.word(master.address.host), master.address.port)
@@ -143,6 +147,7 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
         superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
         returning=tuple([address for address, _ in out_of_sync if address in returning]),
         missed=tuple([(address, missed[address]) for address, _ in out_of_sync if address in missed]),
+        failed=tuple([(_replica(*one.words[:2])[0], one.words[2]) for one in comments if one.kind == FAILED]),
         readers=tuple(sorted(readers)),
         memory_only=tuple(sorted(memory_only)),
         processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),

@@ -8,7 +8,7 @@ from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe.history import datasets
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
-from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Holding, Mark
+from trio_sentinel.model.records.loss import Holding, Mark, written_in
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
@@ -103,9 +103,8 @@ def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObserv
         return
     if any(one.epoch >= running.epoch for one in ledger.entries) or imports.copies_outside_server(s, master):
         return  # the ledger already describes the new master, or the data was that of an import's source
-    # In durable mode, a master enters the ledger before it confirms a write. Until then, the last entry has them all.
-    is_recorded = any(one.epoch >= master.config_epoch or s.confirmations(master) for one in ledger.entries)
-    replid = ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_PREFIX}{master.config_epoch}"
+    replid = written_in(ledger, master.config_epoch, is_durable=s.confirmations(master) > 0)
+    is_recorded = replid == ledger.newest
     is_known = replid in at_master.holdings if is_recorded else any(one.wrote for one in at_master.holdings.values())
     has_rejoined = promoted.replid in at_master.holdings  # then its report is made, and has dropped that holding
     if not (is_known or has_rejoined):
@@ -113,6 +112,14 @@ def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObserv
         held = Holding(offset=ledger.head, run_id=run_id, reached_at_ms=s.now_ms, wrote=True, failed=True)
         held.was_replicated = is_recorded and promoted.address not in dict(ledger.out_of_sync)
         at_master.holdings = {replid: held} | at_master.holdings  # the oldest comes first
+
+
+def recall_failed_masters(s: Situation, master: Master) -> None:
+    """After a start, only the ledger knows which replaced masters are still to be compared with their successor."""
+    for address, replid in master.ledger.failed:
+        if address in master.replicas:
+            held = Holding(offset=0, run_id=None, reached_at_ms=s.now_ms, wrote=True, failed=True, was_replicated=False)
+            s.server(master, address).holdings[replid] = held
 
 
 def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:
