@@ -676,3 +676,35 @@ def test_a_replaced_master_is_reported_again_if_a_power_failure_erases_the_first
     site.boot(2, wait_s=60)
     reports = [one.event for one in site.events[erased:] if isinstance(one.event, e.DataLossAssessed)]
     assert old.host in {one.subject.host for one in reports}
+
+
+@BOTH_SETUPS
+def test_a_failed_master_is_in_the_ledger_only_until_it_is_in_sync(durable) -> None:
+    site = Site(durable)
+    old = site.servers[0]
+
+    def failed() -> list[list]:
+        return [[one for one, _ in site._sentinel(name).disk.masters[0].ledger.failed] for name in site.sentinels]
+
+    site.partition([old])
+    site.wait_master(other_than=old)
+    site.advance(5)
+    assert [old] in failed()
+    site.heal()
+    site.advance(30)
+    assert failed() == [[]] * 3
+
+
+@BOTH_SETUPS
+def test_a_report_that_the_journal_has_is_not_made_again(durable) -> None:
+    site = Site(durable)
+    site.partition([site.servers[0]])
+    site.wait_master(other_than=site.servers[0])
+    site.advance(10)
+    assert any(isinstance(one.event, e.DataLossAssessed) for one in site.events)
+    before = len(site.events)
+    for name in site.sentinels:
+        site.kill(name, power=True)
+        site.restart(name)
+    site.advance(30)
+    assert not any(isinstance(one.event, e.DataLossAssessed) for one in site.events[before:])

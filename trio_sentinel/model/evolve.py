@@ -295,16 +295,16 @@ def _role_reported(state: SentinelState, event: e.RoleReported) -> None:
 
 
 def _enter_failure(state: SentinelState, master: Master) -> None:
-    """The master is being replaced. Unless that is a switchover, it may have writes that its successor lacks."""
-    is_forced = master.failover is not None and not master.failover.is_switchover
-    if (master.s_down or is_forced) and master.role is Role.MASTER and master.address not in dict(master.ledger.failed):
+    """The master is being replaced without a handover, so it may have writes that its successor lacks."""
+    if master.address not in dict(master.ledger.failed):
         replid = written_in(master.ledger, master.config_epoch, is_durable=state.extras.confirmations(master.name) > 0)
         master.ledger = replace(master.ledger, failed=(*master.ledger.failed, (master.address, replid)))
 
 
 def _master_switched(state: SentinelState, event: e.MasterSwitched) -> None:
     master = _master(state, event)
-    if master.current_address != event.new:  # its leader has entered it at the promotion
+    # A voter enters it too, because the leader may be a Redis Sentinel. Others may have missed a switchover.
+    if master.s_down and master.leader_epoch == event.config_epoch and master.voted_for in master.peers:
         _enter_failure(state, master)
     _start_afresh(master, event.at_ms)
     if event.by is not None:
@@ -484,7 +484,7 @@ def _promotion_sent(state: SentinelState, event: e.PromotionSent) -> None:
 
 def _promotion_seen(state: SentinelState, event: e.PromotionSeen) -> None:
     master = _master(state, event)
-    if event.address != master.address:
+    if event.address != master.address and not _running(master).is_switchover:
         _enter_failure(state, master)
     _enter_phase(master, ReconfiguringReplicas(event.address, published=False), event.at_ms)
 

@@ -266,7 +266,9 @@ class Journal:
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         masters = tuple((name, address) for name, text in sorted(old) if (address := Address.read(text)))
         degraded = await self._in_thread(lambda: degraded_masters(store.entries_named(DOWN_EVENTS)))
-        self.on_remembered(FormerMasters(masters, was_killed, degraded, is_new=not last))
+        losses = (one for known in self._losses.values() for one in known)
+        reported = frozenset((one.master, at, one.replid) for one in losses if (at := Address.read(one.server)))
+        self.on_remembered(FormerMasters(masters, was_killed, degraded, is_new=not last, reported=reported))
         if degraded:
             self._tasks.start_soon(self._note_recheck, name="recheck")
 

@@ -55,7 +55,7 @@ def compare(monkeypatch: pytest.MonkeyPatch, seeds: Iterable[int]) -> Counter[st
 @pytest.mark.slow
 @pytest.mark.long
 def test_exact_reports_agree_with_the_ground_truth(monkeypatch: pytest.MonkeyPatch) -> None:
-    compared = compare(monkeypatch, (seed for seed in range(1, 41) if seed != WRONGLY_LOST))
+    compared = compare(monkeypatch, (seed for seed in (*range(1, 41), 78) if seed != WRONGLY_LOST))
     assert compared["lost"] and compared["none"]
 
 

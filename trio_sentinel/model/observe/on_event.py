@@ -23,7 +23,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, pace
-from trio_sentinel.model.observe.history import holdings, lineage
+from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
 from trio_sentinel.model.servers import role_changes, stock_attempts
@@ -218,7 +218,6 @@ def _master_monitored(s: Situation, event: e.MasterMonitored) -> Iterator[Effect
             from_file=True,
             in_doubt=True,
         )
-        holdings.recall_failed_masters(s, s.state.masters[event.subject.master])
     pace.set_pace(s)
     before = s.observations.removed.pop(event.subject.master, None)
     address = s.state.masters[event.subject.master].address

@@ -202,6 +202,8 @@ def _former_masters(s: Situation, heard: i.FormerMasters) -> None:
         observed = s.observations.servers.get((name, address))
         if observed is not None:
             observed.was_master = True
+    for master in s.state.masters.values():
+        holdings.recall_failed_masters(s, master, heard.reported)
 
 
 def _name_resolved(s: Situation, heard: i.NameResolved) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import NOTHING, Engine, Outcome
-from trio_sentinel.model.events import MasterSwitched
+from trio_sentinel.model.events import DataLossAssessed, MasterSwitched
 from trio_sentinel.model.servers.data.power_failures import RECHECK_PERIODS
 from trio_sentinel.model.servers.relays import FAILING_MS
 from trio_sentinel.model.settings import PeerRules
@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 FIRST_NAMES_MS = 2000
 """How long a start waits for names."""
+FLUSH_MS = 1000
+"""A power failure erases the loss reports of this time from the journal."""
 PROVEN = PeerRules(proves=True, required=True)
 NOTED = frozenset({i.PingAnswered, i.OpinionHeard, i.InfoHeard, i.HostProbed})
 """Inputs that the checkers need."""
@@ -128,6 +130,7 @@ class SimSentinel:
         self._said: dict[str, tuple[Hello, Hello]] = {}
         """The last hello about each master, without and with the address of this process."""
         self.started_at_ms, self.was_killed, self._degraded = 0, False, frozenset[str]()
+        self._power_lost_at_ms: list[int] = []
         self._saver = Saver(self)
 
     @property
@@ -184,12 +187,19 @@ class SimSentinel:
         self._carry_out(self._begin())
         self._plan_timer()
         if isinstance(self.engine, Engine):
-            self.feed(i.FormerMasters(self._journal(), self.was_killed, self._degraded))
+            self.feed(i.FormerMasters(self._journal(), self.was_killed, self._degraded, reported=self._reported()))
 
     def _journal(self) -> tuple[tuple[str, Address], ...]:
         """Who was a master before the start, as the daemon reads it in its journal."""
         switches = (one.event for one in self.cluster.event_log if one.who == self.name)
         return tuple({(one.subject.master, one.old): None for one in switches if isinstance(one, MasterSwitched)})
+
+    def _reported(self) -> frozenset[tuple[str, Address, str]]:
+        """The loss reports in its journal."""
+        made = (one for one in self.cluster.event_log if one.who == self.name)
+        kept = (one.event for one in made if not any(0 <= at - one.at_ms <= FLUSH_MS for at in self._power_lost_at_ms))
+        reports = (one for one in kept if isinstance(one, DataLossAssessed))
+        return frozenset((x.subject.master, Address(x.subject.host, x.subject.port), x.loss.replid) for x in reports)
 
     def _degraded_masters(self) -> frozenset[str]:
         """What the journal would now show as the masters of which a server may be down."""
@@ -252,6 +262,8 @@ class SimSentinel:
         self.checker.ended(self)
         self.up, self.frozen, self.planned_crash = False, False, None
         self.host_up = not with_host
+        if with_host:
+            self._power_lost_at_ms.append(self.world.now_ms)
         self.life += 1
         self.network.die(self, quietly=with_host)
         self._end_process(with_host=with_host)

@@ -50,6 +50,12 @@ def test_what_a_replica_has_missed_is_kept_only_while_it_is_out_of_sync() -> Non
     assert load(written(IDS[:3], replace(LEDGER, missed=missed))).snapshot.masters[0].ledger.missed == missed[:1]
 
 
+def test_the_failed_masters_are_kept_even_without_their_replication_id() -> None:
+    failed = (Address("10.0.0.2", 6379), IDS[0]), (Address("10.0.0.3", 6379), "unknown-4")
+    whole = replace(LEDGER, failed=failed)
+    assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole
+
+
 def test_the_servers_without_a_file_are_kept() -> None:
     whole = replace(LEDGER, memory_only=(Address("10.0.0.2", 6379), Address("127.0.0.1", 6379)))
     assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from trio_sentinel.model.inputs import SalvageEnded
@@ -13,7 +14,7 @@ from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
-from trio_sentinel.model.values import InfoReading, Role
+from trio_sentinel.model.values import Address, InfoReading, Role
 
 MAX_MARKS: Final = 6
 """The times of this many offsets are remembered for each replication ID."""
@@ -114,12 +115,14 @@ def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObserv
         at_master.holdings = {replid: held} | at_master.holdings  # the oldest comes first
 
 
-def recall_failed_masters(s: Situation, master: Master) -> None:
-    """After a start, only the ledger knows which replaced masters are still to be compared with their successor."""
+def recall_failed_masters(s: Situation, master: Master, reported: Container[tuple[str, Address, str]]) -> None:
+    """A power failure can erase a report that the journal has not flushed. Then only the ledger knows that it is due.
+    One that the journal has is not repeated, because this process knows less than the one that made it."""
     for address, replid in master.ledger.failed:
-        if address in master.replicas:
-            held = Holding(offset=0, run_id=None, reached_at_ms=s.now_ms, wrote=True, failed=True, was_replicated=False)
-            s.server(master, address).holdings[replid] = held
+        if address in master.replicas and (master.name, address, replid) not in reported:
+            observed = s.server(master, address)
+            held = Holding(offset=0, run_id=None, reached_at_ms=s.now_ms, wrote=True, failed=True)
+            observed.holdings = {replid: held} | observed.holdings  # the oldest comes first
 
 
 def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:
