@@ -634,15 +634,25 @@ def test_a_replaced_master_comes_after_a_replica_of_its_successor(has_ledger, ha
     assert all(site.copies()) is not has_bug
 
 
-def test_a_wrong_estimate_of_two_lagging_files_is_reported_as_a_loss() -> None:
-    """No replica has followed the last master, whose disk is gone. The two other files have the same provenance, and
-    the leader's last INFO of the replaced master is older than that of a replica which had stopped before it."""
+@pytest.mark.parametrize("has_the_write", [0, 2], ids=["the replaced master", "the replica"])
+def test_either_of_two_lagging_files_may_be_the_longer_one(has_the_write) -> None:
+    """No replica has followed the last master, whose disk is gone. The two other files have the same provenance and no
+    offset, and the leader's last INFO of them is the same on both days. So one of the days loses a write."""
     site = Site(0)
     old = site.servers[0]
-    site.kill(site.servers[2], power=True)
-    site.advance(3)
-    site.written = site.write(old)
-    site.advance(1)
+    for one in servers(site):
+        one.disk.period_ms = 1000
+    if has_the_write == 0:
+        site.kill(site.servers[2])
+        site.advance(3)
+        site.written = site.write(old)
+        site.advance(1)
+    else:
+        site.advance(0.1)
+        site.written = site.write(old)
+        site.advance(0.05)
+        site.kill(site.servers[2])
+        site.kill(old, power=True)
     site.partition([old, "s1"])
     new = site.wait_master(other_than=old)
     site.advance(12)
@@ -653,12 +663,17 @@ def test_a_wrong_estimate_of_two_lagging_files_is_reported_as_a_loss() -> None:
     site.advance(0.1)
     for name in site.sentinels:
         site.kill(name, power=True)
+    assert [host for host in (0, 2) if site.copies()[host]] == [has_the_write]
+    known = dict(site._sentinel("s3").disk.masters[0].ledger.out_of_sync)
+    assert known[old].offset < known[site.servers[2]].offset
     site.boot(0, wait_s=2)
     site.boot(2, wait_s=40)
     site.boot(1, rebuilt=True, wait_s=30)
-    assert site.is_lost(site.written)
-    reports = [one.event for one in site.events if isinstance(one.event, e.DataLossAssessed)]
-    assert any(one.loss.why == file_starts.OF_A_FLUSHED_REPLICA for one in reports)
+    *_, last = (one for one in site.events if isinstance(one.event, e.ReplicaSelected))
+    assert (last.sentinel, last.event.address) == ("s3", site.servers[2])
+    assert site.is_lost(site.written) is (has_the_write == 0)
+    reports = [one.event.loss for one in site.events if isinstance(one.event, e.DataLossAssessed)]
+    assert any(one.why == file_starts.OF_A_FLUSHED_REPLICA for one in reports)
 
 
 def test_a_replaced_master_is_reported_again_if_a_power_failure_erases_the_first_report() -> None:

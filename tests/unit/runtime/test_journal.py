@@ -357,6 +357,21 @@ async def test_a_server_that_was_down_at_the_end_is_remembered(quick: None, is_b
     assert remembered[0].degraded == degraded
 
 
+async def test_the_loss_reports_of_an_earlier_process_are_remembered(quick: None) -> None:
+    first, about, remembered = Recorder(), subject(), []
+    async with running(first):
+        event = DataLossAssessed(subject=about, loss=Loss(verdict="unknown", replid="old"), at_ms=0)
+        first.journal.hear(event, notifications_of(event))
+        await first.wait_kept(1)
+    second = Recorder(first.store)
+    second.journal.on_remembered = remembered.append
+    async with running(second):
+        second.hear(2)
+        while not remembered:
+            await trio.sleep(0.01)
+    assert remembered[0].reported == {(about.master, (about.host, about.port), "old")}
+
+
 @pytest.mark.parametrize(
     ("events", "is_degraded"),
     [
