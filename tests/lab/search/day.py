@@ -27,7 +27,7 @@ from tests.lab.harness.generated import Generated, Host, Programs
 from tests.lab.harness.machines import SERVER_PORT, open_machines
 from tests.lab.harness.waiting import NotYet, Wrong, check, wait_until
 from tests.lab.search import commands, oracle, schedule
-from tests.lab.search.clients import Clients
+from tests.lab.search.clients import TIMEOUT_S, Clients
 from tests.lab.search.files import read_files
 from tests.lab.search.hardware import Hardware
 from tests.lab.search.oracle import Dataset, Evidence, Finding, Write
@@ -172,9 +172,13 @@ class Player:
             self._watch_status()
             self.follow_ups[:] = [one for one in self.follow_ups if not one()]
             self.master, since_s = self.site.settled_master(), time.monotonic()
-            time.sleep(1)
-            unserved = [name for name, at_s in self.clients.each_served_at_s.items() if at_s < since_s]
-            check(not unserved, f"no write by {', '.join(unserved)}")
+            unserved = dict[str, float]()
+            for _ in range(int(TIMEOUT_S)):  # on busy cores, a write can take most of a client's timeout
+                time.sleep(1)
+                if not (unserved := {name: at for name, at in self.clients.each_served_at_s.items() if at < since_s}):
+                    break
+            silences = (f"{name} for {time.monotonic() - at_s:.0f} s" for name, at_s in unserved.items())
+            check(not unserved, f"no write by {', '.join(silences)}")
             return not (self.follow_ups and self.is_judged)
 
         wait_until(is_serving, "it has recovered", seconds=RECOVERY_S, pause=1, longest_pause=2)
