@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from tests.sim.test_durable import report, servers
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.records import provenance
 from trio_sentinel.model.records.ledger import Ledger
 from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.snapshot import MasterSnapshot
-from trio_sentinel.model.values import Origin
+from trio_sentinel.model.values import Origin, RunId
 from trio_sentinel.serve import rules
 from trio_sentinel.serve.provenance import Claim
 from trio_sentinel.sim import Deployment
@@ -631,6 +632,34 @@ def test_a_replaced_master_comes_after_a_replica_of_its_successor(has_ledger, ha
     site.boot(0, wait_s=30)
     site.boot(new, rebuilt=True, wait_s=30)
     assert [one.sentinel for one in site.events if isinstance(one.event, e.ReplicaSelected)][1] == "s1"
+    assert all(site.copies()) is not has_bug
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_a_sentinel_that_was_never_told_the_replicas_lets_a_peer_lead(has_bug, monkeypatch) -> None:
+    """It has lost its state, and hears of a dead master. The only other server that it knows is the replaced one."""
+    if has_bug:
+        monkeypatch.setattr(candidacy, "may_miss_replicas", lambda *_: False)
+    site = Site(0, authenticates=True)
+    old = site.servers[0]
+    site.partition([old, "s1"])
+    new = site.servers.index(site.wait_master(other_than=old))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(1)
+    site.kill(old, power=True)
+    site.heal()
+    site.advance_until(lambda: site.master_address("s1") != old)
+    site.advance(1)
+    site.power_off(1, 2)
+    site.kill("s1", power=True)
+    site.lose_state(site.sentinels[3 - new], old)
+    rebuilt = site._sentinel(site.sentinels[3 - new])
+    site.cluster.identities.add(first := RunId("0" * 39 + "1"))  # so that its turn comes first
+    rebuilt.own_id, rebuilt.disk = first, replace(rebuilt.disk, my_id=first)
+    site.boot(3 - new, wait_s=0.1)
+    site.boot(0, wait_s=60)
+    site.boot(new, wait_s=40)
     assert all(site.copies()) is not has_bug
 
 

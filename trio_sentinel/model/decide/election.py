@@ -28,6 +28,7 @@ from trio_sentinel.model.observations import NEVER_MS, Opinion
 from trio_sentinel.model.peers import candidacy, silence, trust
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.servers import role_changes, selection
+from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.servers.data.waits import awaited
 from trio_sentinel.model.servers.durable import choice, membership
 from trio_sentinel.model.servers.overrides import pause_of
@@ -129,6 +130,8 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
         stand_at_ms = min(stand_at_ms, candidacy.passes_over_at_ms(s, master))
     if (found_at_ms := s.server(master).found_at_ms) is not None:
         stand_at_ms = max(stand_at_ms, found_at_ms + FOUND_MS)
+    if master.peers and candidacy.may_miss_replicas(s, master):
+        return stand_at_ms + WAIT_MS + s.election_ms(master)  # a peer that knows them may first wait for one
     if master.peers and not sees_a_successor:
         return stand_at_ms + s.election_ms(master)  # it would win for nothing, and keep the others waiting
     if sees_a_successor and place == 0:

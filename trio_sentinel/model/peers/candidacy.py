@@ -109,6 +109,13 @@ def turn(s: Situation, master: Master) -> int:
     return last + place(s, master)
 
 
+def may_miss_replicas(s: Situation, master: Master) -> bool:
+    """Whether neither a master nor its own file has told this sentinel the replicas, as on a rebuilt host. Hellos name
+    only masters, so it would promote a replaced one without looking at the others."""
+    is_told = s.observations.masters[master.name].was_told_replicas or s.server(master).run_id is not None
+    return bool(master.replicas) and not (is_told or s.confirmations(master))
+
+
 def place(s: Situation, master: Master) -> int:
     """How many sentinels that answer come before this one."""
     return len(_peers_ahead(s, master))
