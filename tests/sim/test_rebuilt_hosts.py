@@ -663,6 +663,22 @@ def test_a_sentinel_that_was_never_told_the_replicas_lets_a_peer_lead(has_bug, m
     assert all(site.copies()) is not has_bug
 
 
+def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first() -> None:
+    """That host has missed the failover, so its own sentinel lets it start as the master."""
+    site = Site(0, authenticates=True)
+    site.power_off(0)
+    new = site.servers.index(site.wait_master(other_than=site.servers[0]))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(2)
+    site.power_off(1, 2)
+    site.boot(0, wait_s=30)
+    assert servers(site)[0].accepts_writes
+    site.boot(new, wait_s=35)
+    site.boot(3 - new, wait_s=30)
+    assert all(site.copies())
+
+
 @pytest.mark.parametrize("has_the_write", [0, 2], ids=["the replaced master", "the replica"])
 def test_either_of_two_lagging_files_may_be_the_longer_one(has_the_write) -> None:
     """No replica has followed the last master, whose disk is gone. The two other files have the same provenance and no

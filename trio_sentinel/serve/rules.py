@@ -187,7 +187,9 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
     if not saved.any:
         return _lead_over_nothing(standing, replica, mine)
     if replica.is_master:
-        return Lead.POSSIBLE  # it is being promoted
+        # A promotion leaves a second replication ID. A server without one was started as the master by a sentinel that
+        # had missed a failover, and would be promoted if this one stayed away.
+        return Lead.NONE if replica.replid2 is None else Lead.POSSIBLE
     if replica.priority == 0 or (saved.is_log and standing.paused):
         # No sentinel would replace the master. An append-only file lacks writes only after a power failure.
         return Lead.NONE

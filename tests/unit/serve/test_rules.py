@@ -119,7 +119,11 @@ def test_a_replica_that_sentinels_never_promote_does_not_keep_a_master_with_data
 
 
 def test_a_replica_that_is_being_promoted_is_waited_for() -> None:
-    assert lead(Replica(address=OTHER, is_master=True)) is Lead.POSSIBLE
+    assert lead(Replica(address=OTHER, is_master=True, replid2=("former", 1))) is Lead.POSSIBLE
+
+
+def test_a_replaced_master_that_has_started_as_a_master_is_not_waited_for() -> None:
+    assert lead(Replica(address=OTHER, is_master=True)) is Lead.NONE
 
 
 @pytest.mark.parametrize(("changes", "is_forced"), [({}, True), ({"priority": 0}, False), ({"drained": True}, False)])
