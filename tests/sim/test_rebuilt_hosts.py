@@ -582,7 +582,13 @@ def reports_on_the_third_host(site: Site) -> set[tuple[str, str, bool]]:
     }
 
 
-def test_a_leader_without_state_reports_the_master_that_it_replaces() -> None:
+def let_any_sentinel_lead(monkeypatch) -> None:
+    """As if those that have seen the last failover could not."""
+    monkeypatch.setattr(candidacy, "has_only_heard_of", lambda *_: False)
+
+
+def test_a_leader_without_state_reports_the_master_that_it_replaces(monkeypatch) -> None:
+    let_any_sentinel_lead(monkeypatch)
     site = most_sentinels_forget_the_master(authenticates=True)
     site.advance(10)
     *_, leader = (one.sentinel for one in site.events if isinstance(one.event, e.LeaderElected))
@@ -607,6 +613,7 @@ def test_a_master_is_reported_although_a_failover_of_another_one_displaces_it() 
 def test_a_replaced_master_comes_after_a_replica_of_its_successor(has_ledger, has_bug, monkeypatch) -> None:
     """All hosts lose power just after a partition has healed. The leader is on the old master's host, and has never
     reached the successor, whose disk is gone."""
+    let_any_sentinel_lead(monkeypatch)
     if has_bug:
         monkeypatch.setattr(overwrites, "outdated", lambda *_: set())
     site = Site(0)
@@ -636,10 +643,10 @@ def test_a_replaced_master_comes_after_a_replica_of_its_successor(has_ledger, ha
 
 
 @pytest.mark.parametrize("has_bug", [False, True])
-def test_a_sentinel_that_was_never_told_the_replicas_lets_a_peer_lead(has_bug, monkeypatch) -> None:
+def test_a_sentinel_that_has_only_heard_of_the_master_lets_a_peer_lead(has_bug, monkeypatch) -> None:
     """It has lost its state, and hears of a dead master. The only other server that it knows is the replaced one."""
     if has_bug:
-        monkeypatch.setattr(candidacy, "may_miss_replicas", lambda *_: False)
+        let_any_sentinel_lead(monkeypatch)
     site = Site(0, authenticates=True)
     old = site.servers[0]
     site.partition([old, "s1"])
@@ -660,6 +667,27 @@ def test_a_sentinel_that_was_never_told_the_replicas_lets_a_peer_lead(has_bug, m
     site.boot(3 - new, wait_s=0.1)
     site.boot(0, wait_s=60)
     site.boot(new, wait_s=40)
+    assert all(site.copies()) is not has_bug
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_two_uninformed_sentinels_do_not_replace_a_master_that_boots_last(has_bug, monkeypatch) -> None:
+    """One has missed the failover, and the other has lost its state. To them, the master seems to have lost data."""
+    if has_bug:
+        let_any_sentinel_lead(monkeypatch)
+    site = Site(0, authenticates=True)
+    old = site.servers[0]
+    site.partition([old, "s1"])
+    new = site.servers.index(site.wait_master(other_than=old))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(2)
+    site.power_off(0, 1, 2)
+    site.heal()
+    site.lose_state(site.sentinels[3 - new], old)
+    site.boot(3 - new)
+    site.boot(0, wait_s=29)
+    site.boot(new, wait_s=60)
     assert all(site.copies()) is not has_bug
 
 

@@ -256,7 +256,7 @@ def test_a_master_that_others_reach_is_not_replaced_by_a_sentinel_that_has_never
     kit = given(quorum=1)
     kit.lose(R1)
     kit.hello(P1, epoch=1, config_epoch=1, master=R1)
-    heard = kit.wait(DOWN_AFTER_MS + 20_000)
+    heard = kit.wait(DOWN_AFTER_MS + 40_000)
     assert heard.has(e.AgreedDown)
     assert not heard.has(e.FailoverStarted)
     told = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)

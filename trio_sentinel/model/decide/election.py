@@ -123,6 +123,8 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
     """When this sentinel's turn comes. Those ahead of it may be arbitrarily busy: their requests for votes must be read
     first, and while one of them keeps asking for votes for other masters, it will come to this one."""
     stand_at_ms, voted_at_ms = master.stand_at_ms or 0, s.observations.voted_at_ms
+    if master.peers and candidacy.has_only_heard_of(s, master):
+        return stand_at_ms + WAIT_MS + s.election_ms(master)  # a peer that knows more may first wait for a server
     if role_changes.late_promotion_ms(s, master) > (master.attempt_at_ms or 0):
         return s.now_ms  # the pause after failed promotions has lost its reason
     sees_a_successor, place = selection.sees_a_successor(s, master), candidacy.place(s, master)
@@ -130,8 +132,6 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
         stand_at_ms = min(stand_at_ms, candidacy.passes_over_at_ms(s, master))
     if (found_at_ms := s.server(master).found_at_ms) is not None:
         stand_at_ms = max(stand_at_ms, found_at_ms + FOUND_MS)
-    if master.peers and candidacy.may_miss_replicas(s, master):
-        return stand_at_ms + WAIT_MS + s.election_ms(master)  # a peer that knows them may first wait for one
     if master.peers and not sees_a_successor:
         return stand_at_ms + s.election_ms(master)  # it would win for nothing, and keep the others waiting
     if sees_a_successor and place == 0:

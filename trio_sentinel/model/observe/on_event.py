@@ -131,7 +131,6 @@ def _restructure(s: Situation, name: str) -> Iterator[Effect]:
             master=name,
             since_ms=s.now_ms,
             unaccounted_epoch=master.leader_epoch,
-            was_told_replicas=bool(master.replicas),
             may_have_lost_votes=not master.ledger.entries,
         )
     for address in (master.address, *master.replicas):
@@ -299,7 +298,6 @@ def _replica_found(s: Situation, event: e.ReplicaFound) -> Iterator[Effect]:
     watch_server(s, event.subject.master, event.address)
     observed = s.observations.servers[event.subject.master, event.address]
     observed.came_at_ms, observed.upstream = s.now_ms, event.upstream
-    s.observations.masters[event.subject.master].was_told_replicas |= not event.upstream
     pace.set_pace(s)
     return iter(())
 

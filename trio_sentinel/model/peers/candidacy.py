@@ -109,11 +109,12 @@ def turn(s: Situation, master: Master) -> int:
     return last + place(s, master)
 
 
-def may_miss_replicas(s: Situation, master: Master) -> bool:
-    """Whether neither a master nor its own file has told this sentinel the replicas, as on a rebuilt host. Hellos name
-    only masters, so it would promote a replaced one without looking at the others."""
-    is_told = s.observations.masters[master.name].was_told_replicas or s.server(master).run_id is not None
-    return bool(master.replicas) and not (is_told or s.confirmations(master))
+def has_only_heard_of(s: Situation, master: Master) -> bool:
+    """Whether this sentinel has missed the last failover, and has never seen its result. What it knows of the replicas
+    is then about the replaced master, which it would prefer. After a loss of its state, it knows no other server."""
+    is_recorded = any(one.epoch >= master.config_epoch for one in master.ledger.entries)
+    has_seen = is_recorded or s.server(master).wrote_at_ms is not None
+    return master.leader_epoch < master.config_epoch and not (has_seen or s.confirmations(master))
 
 
 def place(s: Situation, master: Master) -> int:

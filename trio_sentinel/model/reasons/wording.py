@@ -278,7 +278,8 @@ class Code(enum.Enum):
         "a majority is reachable")
     ITS_TURN = ("its-turn",
         "This sentinel starts an election in {left}, unless another one does so first",
-        "No action is needed: elections are staggered to avoid split votes, and a rebuilt sentinel goes last")
+        "No action is needed: elections are staggered to avoid split votes. A sentinel that has missed a failover"
+        " goes last")
     OTHER_ELECTIONS = ("other-elections",
         "Elections for other masters are decided first, for {left} at most",
         "No action is needed: this election starts when those have finished")
