@@ -47,9 +47,13 @@ class Replica:
     address: Address
     answers: bool = True
     """Whether this comes from its own INFO, and not from a sentinel."""
+    is_reached: bool = True
+    """Whether the sentinel has a connection to it too, and so could choose it."""
     is_master: bool = False
+    follows: Address | None = None
+    """The master that its own INFO names."""
     linked: bool = False
-    """Whether it has a connection to the master."""
+    """Whether it has a connection to that."""
     unlinked_s: int | None = None
     """For how long it has had none; None when it has not had one since its own start."""
     priority: int = 100
@@ -87,6 +91,7 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
     return Replica(
         address=address,
         is_master=info.get("role") == "master",
+        follows=Address(str(info["master_host"]), number(info, "master_port")) if "master_host" in info else None,
         linked=linked,
         unlinked_s=unlinked_s if was_linked and not linked else None,
         priority=number(info, "slave_priority", 100),
@@ -235,7 +240,10 @@ def master_has(info: Fields, saved: Saved) -> bool:
 
 
 def is_in_sync(standing: Standing, replica: Replica) -> bool:
-    """Whether a replica had its link to the master until that ended."""
+    """Whether a replica had its link to the master until that ended. A link to another server shows nothing: that one
+    may be a replaced master."""
+    if any(one.address == replica.follows for one in standing.replicas):
+        return False
     return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)
 
 
@@ -251,7 +259,7 @@ def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
     Redis Sentinels that find the master dead by themselves could promote another replica in the same epoch."""
     if standing.failing_over or standing.paused:
         return False
-    complete = all(one.has_keys and not one.loading for one in standing.replicas)
+    complete = all(one.has_keys and one.is_reached and not one.loading for one in standing.replicas)
     if any(one.has_keys is False for one in standing.replicas):
         ahead = [one for one in ahead if one.answers]  # a sentinel reports a dead one as linked until it marks it down
     if not complete and not any(is_in_sync(standing, one) and one.is_eligible and not one.loading for one in ahead):

@@ -210,7 +210,7 @@ class Sentinels:
         down may be a foreign server, and is not asked."""
         known = replica_of_sentinel(fields)
         info = None if "s_down" in flags_of(fields) else await self.info(known.address)
-        return known if info is None else replica_of_info(known.address, info)
+        return known if info is None else evolve(replica_of_info(known.address, info), is_reached=known.away_s is None)
 
     async def problems(self) -> str:
         """Why the sentinels do not report on the master, and what to do about it."""

@@ -19,6 +19,7 @@ from trio_sentinel.serve.rules import (
     Start,
     Vote,
     can_take_over,
+    is_in_sync,
     lead_of,
     master_has,
     may_force,
@@ -120,6 +121,21 @@ def test_a_replica_that_sentinels_never_promote_does_not_keep_a_master_with_data
 
 def test_a_replica_that_is_being_promoted_is_waited_for() -> None:
     assert lead(Replica(address=OTHER, is_master=True, replid2=("former", 1))) is Lead.POSSIBLE
+
+
+def test_a_link_to_another_server_does_not_show_that_a_replica_is_in_sync() -> None:
+    third = Address("10.0.0.9", 6379)
+    info = {"role": "slave", "master_host": third.host, "master_port": "6379", "master_link_status": "up"}
+    replica = replica_of_info(OTHER, info)
+    standing = Standing(address=Address("10.0.0.8", 6379), replicas=(replica,))
+    assert is_in_sync(standing, replica)
+    assert not is_in_sync(evolve(standing, replicas=(replica, Replica(address=third, is_master=True))), replica)
+
+
+@pytest.mark.parametrize("is_reached", [True, False])
+def test_no_failover_is_forced_among_restarted_replicas_until_the_sentinel_reaches_all(is_reached: bool) -> None:
+    replicas = STARTED, evolve(STARTED, is_reached=is_reached)
+    assert may_force(Standing(address=Address("10.0.0.8", 6379), replicas=replicas), replicas) is is_reached
 
 
 def test_a_replaced_master_that_has_started_as_a_master_is_not_waited_for() -> None:

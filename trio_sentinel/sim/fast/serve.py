@@ -337,6 +337,7 @@ class ServedServer(FakeServer):
         """From its own INFO if it answers, and otherwise from the sentinel."""
         is_down, server = master.replicas[address].s_down, self._cluster.servers.get(address)
         drained = is_drained(sentinel.engine.state, address, sentinel.clock_ms())
+        observed = sentinel.engine.observations.servers[master.name, address]
         if (
             server is not None
             and server.responds
@@ -348,6 +349,8 @@ class ServedServer(FakeServer):
             return Replica(
                 address=address,
                 is_master=server.master is None,
+                follows=server.master,
+                is_reached=observed.command.open,
                 linked=bool(info.master_link_up),
                 unlinked_s=info.master_link_down_ms // 1000 if was_linked else None,
                 priority=server.priority,
@@ -359,7 +362,6 @@ class ServedServer(FakeServer):
                 full_sync=server.syncing,
                 drained=drained,
             )
-        observed = sentinel.engine.observations.servers[master.name, address]
         away = is_down or not observed.command.open
         linked = not away and bool(observed.master_link_up)
         was_linked = observed.master_link_down_ms > 0 and not (linked or away)
