@@ -691,8 +691,9 @@ def test_two_uninformed_sentinels_do_not_replace_a_master_that_boots_last(has_bu
     assert all(site.copies()) is not has_bug
 
 
-def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first() -> None:
-    """That host has missed the failover, so its own sentinel lets it start as the master."""
+@pytest.mark.parametrize("has_replica", [False, True])
+def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first(has_replica) -> None:
+    """That host has missed the failover, so its own sentinel lets it start as the master. A rebuilt host copies it."""
     site = Site(0, authenticates=True)
     site.power_off(0)
     new = site.servers.index(site.wait_master(other_than=site.servers[0]))
@@ -700,10 +701,27 @@ def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first() -> 
     site.written = site.write(site.servers[new])
     site.advance(2)
     site.power_off(1, 2)
+    if has_replica:
+        site.boot(3 - new, rebuilt=True)
     site.boot(0, wait_s=30)
-    assert servers(site)[0].accepts_writes
+    assert servers(site)[0].accepts_writes and (servers(site)[3 - new].master == site.servers[0]) is has_replica
     site.boot(new, wait_s=35)
     site.boot(3 - new, wait_s=30)
+    assert all(site.copies())
+
+
+def test_a_replaced_master_is_not_preferred_because_its_rebuilt_successor_has_copied_it() -> None:
+    site = Site(0, authenticates=True)
+    site.power_off(0)
+    new = site.servers.index(site.wait_master(other_than=site.servers[0]))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(2)
+    site.power_off(1, 2)
+    site.boot(0)
+    site.boot(new, rebuilt=True, wait_s=4)
+    assert servers(site)[new].master == site.servers[0]
+    site.boot(3 - new, wait_s=60)
     assert all(site.copies())
 
 

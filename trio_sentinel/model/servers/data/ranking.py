@@ -67,7 +67,7 @@ class Rank(NamedTuple):
     keeps_failing: bool
     """Its promotion has failed MOST_FAILURES times."""
     outdated: bool
-    """It is not in sync, and by their provenance another one has been through a later failover."""
+    """By their provenance another one has been through a later failover, and no master vouches for it."""
     position: Position
     """How much of the master's timeline it has."""
     out_of_sync: bool
@@ -314,7 +314,9 @@ def rank(
     if not ranks:
         return Ranking(None, refused, {})
     for one in overwrites.outdated(s, master, ranks):
-        if ranks[one].out_of_sync:  # one that is in sync has the master's latest writes, whatever a detached server has
+        # One that is in sync has the master's latest writes, whatever a detached server has. But a master that reports
+        # the replica role vouches for nothing: it may have lost its disk, and copied its predecessor.
+        if ranks[one].out_of_sync or master.role is Role.REPLICA:
             ranks[one] = ranks[one]._replace(outdated=True)
     if moved or s.server(master).loading:
         most = max(-key.offset for key in ranks.values())
