@@ -101,7 +101,7 @@ def _reveals_the_master(s: Situation, master: Master, observed: ServerObservatio
         return False
     if any(divergence.is_writer(s.server(master, one), data.point.replid) for one in master.replicas):
         return False  # an ID has one writer, and a repointed replica keeps its ID until it has synchronised
-    if not ledger.entries or ledger.entries[-1].epoch < master.config_epoch:  # an entry is known to be missing
+    if not ledger.has_reached(master.config_epoch):  # an entry is known to be missing
         return observed.master_link_down_ms != NEVER_SYNCED_MS
     return positions.kept_its_link(s, master, observed)
 

@@ -112,8 +112,7 @@ def turn(s: Situation, master: Master) -> int:
 def has_only_heard_of(s: Situation, master: Master) -> bool:
     """Whether this sentinel has missed the last failover, and has never seen its result. What it knows of the replicas
     is then about the replaced master, which it would prefer. After a loss of its state, it knows no other server."""
-    is_recorded = any(one.epoch >= master.config_epoch for one in master.ledger.entries)
-    has_seen = is_recorded or s.server(master).wrote_at_ms is not None
+    has_seen = master.ledger.has_reached(master.config_epoch) or s.server(master).wrote_at_ms is not None
     return master.leader_epoch < master.config_epoch and not (has_seen or s.confirmations(master))
 
 

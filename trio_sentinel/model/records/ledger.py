@@ -95,6 +95,10 @@ class Ledger(Struct, frozen=True):
     def newest(self) -> str | None:
         return self.entries[-1].replid if self.entries else None
 
+    def has_reached(self, epoch: Epoch) -> bool:
+        """Whether the master of `epoch`, or a later one, is recorded. Otherwise the ledger is about a replaced one."""
+        return bool(self.entries) and self.entries[-1].epoch >= epoch
+
     def with_entry(self, point: Point, epoch: Epoch, forks: Mapping[str, Fork]) -> Ledger:
         """The ledger after the master has written up to `point`. Ancestors that it lacks are entered too."""
         known = self.replids

@@ -30,7 +30,7 @@ _Moment = TypeVar("_Moment")
 def written_in(ledger: Ledger, epoch: Epoch, *, is_durable: bool) -> str:
     """The replication ID of the master of `epoch`, or what stands for it. In durable mode, a master enters the ledger
     before it confirms a write. Until then, the last entry has them all."""
-    is_recorded = any(one.epoch >= epoch or is_durable for one in ledger.entries)
+    is_recorded = bool(ledger.entries) if is_durable else ledger.has_reached(epoch)
     return ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_PREFIX}{epoch}"
 
 

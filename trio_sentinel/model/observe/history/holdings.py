@@ -102,7 +102,7 @@ def _recall_replaced_master(s: Situation, master: Master, promoted: ServerObserv
     running, at_master, ledger = master.failover, s.server(master), master.ledger
     if running is None or running.is_switchover or running.promoted != promoted.address or promoted is at_master:
         return
-    if any(one.epoch >= running.epoch for one in ledger.entries) or imports.copies_outside_server(s, master):
+    if ledger.has_reached(running.epoch) or imports.copies_outside_server(s, master):
         return  # the ledger already describes the new master, or the data was that of an import's source
     replid = written_in(ledger, master.config_epoch, is_durable=s.confirmations(master) > 0)
     is_recorded = replid == ledger.newest

@@ -88,6 +88,5 @@ def note_master(s: Situation, master: Master, observed: ServerObservation, befor
 
 def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
     """Whether this process was chosen after the last entry of the ledger. Then the election has decided what counts."""
-    timer, entries = s.observations.masters[master.name], master.ledger.entries
-    unrecorded = not entries or entries[-1].epoch < master.config_epoch
-    return unrecorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)
+    timer, is_recorded = s.observations.masters[master.name], master.ledger.has_reached(master.config_epoch)
+    return not is_recorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)

@@ -43,9 +43,8 @@ def newest_replid(s: Situation, master: Master) -> str | None:
     and after a rescue there may be none for a long time."""
     ledger, observed = master.ledger, s.server(master)
     is_rescued = s.lineage(master).rescued_in == master.config_epoch and master.failover is None
-    is_recorded = bool(ledger.entries) and ledger.entries[-1].epoch >= master.config_epoch
     is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
-    if s.confirmations(master) and is_rescued and is_promoted and not is_recorded:
+    if s.confirmations(master) and is_rescued and is_promoted and not ledger.has_reached(master.config_epoch):
         return observed.replid
     return ledger.newest
 

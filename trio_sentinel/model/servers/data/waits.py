@@ -140,10 +140,10 @@ def _likely_to_have_more(s: Situation, master: Master, ranking: Ranking, best: R
 
 def _has_fallen_behind(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether there is a sign that the master has outlasted a replica, or that the replica's file lacks something."""
-    observed, at_master, entries = s.server(master, replica.address), s.server(master), master.ledger.entries
+    observed, at_master = s.server(master, replica.address), s.server(master)
     if positions.is_in_sync(s, master, replica) or power_failures.is_all_lost(s, master):
         return False
-    if positions.is_recorded_out_of_sync(master, replica) or not entries or entries[-1].epoch < master.config_epoch:
+    if positions.is_recorded_out_of_sync(master, replica) or not master.ledger.has_reached(master.config_epoch):
         return True
     if observed.stopped_at_ms is None:  # in an orderly shutdown, hosts stop one after the other
         return observed.master_link_down_ms != NEVER_SYNCED_MS or not power_failures.has_failed_with_us(at_master)
