@@ -76,17 +76,30 @@ def test_sentinel_clients_of_the_durable_set_up_of_init_lose_no_write_and_no_job
     run("relay --sentinel-clients --times 1 --faults replicas-stall frozen-serve partition")
 
 
-@pytest.mark.real
-@pytest.mark.long
-@pytest.mark.timeout(660)
-@pytest.mark.parametrize(
-    "scenario",
-    ["relay --times 1 --faults switchover partition", "import --setup durable", "workers --faults switchover"],
-    ids=lambda words: words.split()[0],
-)
-def test_the_files_of_init_keep_their_promise_behind_haproxy(scenario: str) -> None:
+def run_behind_haproxy(scenario: str) -> None:
     if missing := redis7_missing():
         pytest.skip(missing)
     if shutil.which("haproxy") is None:
         pytest.skip("haproxy is not installed (apt-get install haproxy)")
     run(scenario)
+
+
+@pytest.mark.real
+@pytest.mark.long
+@pytest.mark.timeout(660)
+@pytest.mark.parametrize(
+    "scenario",
+    ["relay --times 1 --faults switchover partition", "import --setup durable"],
+    ids=lambda words: words.split()[0],
+)
+def test_the_files_of_init_keep_their_promise_behind_haproxy(scenario: str) -> None:
+    run_behind_haproxy(scenario)
+
+
+@pytest.mark.real
+@pytest.mark.long
+@pytest.mark.timeout(660)
+def test_no_worker_exits_in_a_switchover() -> None:
+    """HAProxy must close the connections within the 0.1 s of ``[balancers] notice``, or RQ gets READONLY and exits. It
+    may not get a core that soon next to other tests, so .ci/run runs this one alone."""
+    run_behind_haproxy("workers --faults switchover")

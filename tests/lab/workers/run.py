@@ -67,6 +67,10 @@ class Worker:
         wait_until(is_working, f"{self.name} runs new jobs", seconds=120, pause=0.3)
         return since_s
 
+    def last_error(self) -> str:
+        errors = re.findall(r"(?m)^[\w.]+Error: .*", self.service.output())
+        return errors[-1] if errors else "no error in its log"
+
     def outcome(self, began_s: float, exits: int) -> str:
         """Its cell in the table, once it works again."""
         ended_s = self.wait_working()
@@ -157,7 +161,8 @@ def run(options: argparse.Namespace) -> int:
             _print_row(fault, [worker.outcome(began_s, exits[worker]) for worker in workers])
             may_exit = options.setup == "durable" and fault != "switchover"
             judged = [one for one in workers if not (may_exit and one.name.endswith("follow"))]
-            failures += [f"{one.name} ({fault})" for one in judged if len(one.service.exits) > exits[one]]
+            exited = (one for one in judged if len(one.service.exits) > exits[one])
+            failures += [f"{one.name} ({fault}: {one.last_error()})" for one in exited]
     if failures:
         raise Wrong(f"workers have exited: {', '.join(failures)}")
     print("verdict: good")
