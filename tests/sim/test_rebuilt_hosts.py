@@ -582,6 +582,15 @@ def reports_on_the_third_host(site: Site) -> set[tuple[str, str, bool]]:
     }
 
 
+def write_to_the_successor(site: Site, *, wait_s: float = 2) -> int:
+    """The first server has failed. Returns the host of the next master, which has given a write to its replica."""
+    new = site.servers.index(site.wait_master(other_than=site.servers[0]))
+    site.advance(12)
+    site.written = site.write(site.servers[new])
+    site.advance(wait_s)
+    return new
+
+
 def let_any_sentinel_lead(monkeypatch) -> None:
     """As if those that have seen the last failover could not."""
     monkeypatch.setattr(candidacy, "has_only_heard_of", lambda *_: False)
@@ -650,10 +659,7 @@ def test_a_sentinel_that_has_only_heard_of_the_master_lets_a_peer_lead(has_bug, 
     site = Site(0, authenticates=True)
     old = site.servers[0]
     site.partition([old, "s1"])
-    new = site.servers.index(site.wait_master(other_than=old))
-    site.advance(12)
-    site.written = site.write(site.servers[new])
-    site.advance(1)
+    new = write_to_the_successor(site, wait_s=1)
     site.kill(old, power=True)
     site.heal()
     site.advance_until(lambda: site.master_address("s1") != old)
@@ -678,10 +684,7 @@ def test_two_uninformed_sentinels_do_not_replace_a_master_that_boots_last(has_bu
     site = Site(0, authenticates=True)
     old = site.servers[0]
     site.partition([old, "s1"])
-    new = site.servers.index(site.wait_master(other_than=old))
-    site.advance(12)
-    site.written = site.write(site.servers[new])
-    site.advance(2)
+    new = write_to_the_successor(site)
     site.power_off(0, 1, 2)
     site.heal()
     site.lose_state(site.sentinels[3 - new], old)
@@ -696,10 +699,7 @@ def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first(has_r
     """That host has missed the failover, so its own sentinel lets it start as the master. A rebuilt host copies it."""
     site = Site(0, authenticates=True)
     site.power_off(0)
-    new = site.servers.index(site.wait_master(other_than=site.servers[0]))
-    site.advance(12)
-    site.written = site.write(site.servers[new])
-    site.advance(2)
+    new = write_to_the_successor(site)
     site.power_off(1, 2)
     if has_replica:
         site.boot(3 - new, rebuilt=True)
@@ -713,16 +713,34 @@ def test_the_master_does_not_wait_for_a_replaced_one_that_has_booted_first(has_r
 def test_a_replaced_master_is_not_preferred_because_its_rebuilt_successor_has_copied_it() -> None:
     site = Site(0, authenticates=True)
     site.power_off(0)
-    new = site.servers.index(site.wait_master(other_than=site.servers[0]))
-    site.advance(12)
-    site.written = site.write(site.servers[new])
-    site.advance(2)
+    new = write_to_the_successor(site)
     site.power_off(1, 2)
     site.boot(0)
     site.boot(new, rebuilt=True, wait_s=4)
     assert servers(site)[new].master == site.servers[0]
     site.boot(3 - new, wait_s=60)
     assert all(site.copies())
+
+
+@pytest.mark.parametrize("returns", [False, True], ids=["never", "late"])
+@pytest.mark.parametrize("is_master", [False, True], ids=["its replica", "the master"])
+def test_a_replaced_master_is_promoted_while_the_only_newer_copy_is_away(is_master, returns) -> None:
+    """A limit: a host that is late looks like one that is gone, and a wait for that one would never end."""
+    site = Site(0, authenticates=True)
+    site.kill(site.servers[0])
+    new = write_to_the_successor(site)
+    away = new if is_master else 3 - new
+    site.power_off(0, 1, 2)
+    site.boot(0)
+    site.restart(site.sentinels[3 - away])
+    site.restart(site.servers[3 - away], empty=True)
+    site.advance(40)
+    revived = site.write(site.servers[0])
+    if returns:
+        site.boot(away)
+    site.advance(60)
+    assert servers(site)[0].accepts_writes and servers(site)[0].has_on_disk(revived) and site.copies()[away]
+    assert (report(site, "s1").diagnosis.cause.code == "data-conflict") is returns
 
 
 @pytest.mark.parametrize("has_the_write", [0, 2], ids=["the replaced master", "the replica"])

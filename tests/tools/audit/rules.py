@@ -92,6 +92,7 @@ RULES = {
     "nearly loaded master": Rule(liveness._loading_limit_ms, lambda _, master, *__: master.settings.down_after_ms),
     # Elections
     "ordered candidates": Rule(candidacy.stand_delay_ms, lambda _, s, master: s.now_ms * 7919 % 100),
+    "uninformed candidate last": Rule(candidacy.has_only_heard_of, _always(False)),
     "quick retry": Rule(candidacy.next_attempt_at_ms, _stock_pause),
     "never reached master": Rule(election._partitioned_until_ms, _always(0)),
     "returned master": Rule(failover._has_come_back, _always(False)),

@@ -22,6 +22,7 @@ from tests.unit.wire.test_log_fields import failover
 from tests.unit.wire.test_notifications import subject
 from trio_sentinel.interfaces import OpenedJournal
 from trio_sentinel.model.events import CameBack, DataLossAssessed, WentDown
+from trio_sentinel.model.inputs import FormerMasters
 from trio_sentinel.model.records.loss import Loss
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, RunId
@@ -341,35 +342,33 @@ async def test_the_last_entry_shows_whether_the_sentinel_was_killed(quick: None,
     assert remembered[0].was_killed is was_killed
 
 
-@pytest.mark.parametrize(("is_back", "degraded"), [(False, {"mymaster"}), (True, set())])
-async def test_a_server_that_was_down_at_the_end_is_remembered(quick: None, is_back: bool, degraded: set[str]) -> None:
-    first, down, remembered = Recorder(), found_down(1), []
+async def remembered_after(*events) -> FormerMasters:
+    """What the next process finds in a journal with these events."""
+    first, remembered = Recorder(), []
     async with running(first):
-        for event in (down, CameBack(subject=down.subject, address=down.address, run_id=None))[: 1 + is_back]:
+        for event in events:
             first.journal.hear(event, notifications_of(event))
-        await first.wait_kept(1 + is_back)
+        await first.wait_kept(len(events))
     second = Recorder(first.store)
     second.journal.on_remembered = remembered.append
     async with running(second):
         second.hear(2)
         while not remembered:
             await trio.sleep(0.01)
-    assert remembered[0].degraded == degraded
+    return remembered[0]
+
+
+async def test_a_server_that_was_down_at_the_end_is_remembered(quick: None) -> None:
+    down = found_down(1)
+    back = CameBack(subject=down.subject, address=down.address, run_id=None)
+    assert (await remembered_after(down)).degraded == {"mymaster"}
+    assert (await remembered_after(down, back)).degraded == set()
 
 
 async def test_the_loss_reports_of_an_earlier_process_are_remembered(quick: None) -> None:
-    first, about, remembered = Recorder(), subject(), []
-    async with running(first):
-        event = DataLossAssessed(subject=about, loss=Loss(verdict="unknown", replid="old"), at_ms=0)
-        first.journal.hear(event, notifications_of(event))
-        await first.wait_kept(1)
-    second = Recorder(first.store)
-    second.journal.on_remembered = remembered.append
-    async with running(second):
-        second.hear(2)
-        while not remembered:
-            await trio.sleep(0.01)
-    assert remembered[0].reported == {(about.master, (about.host, about.port), "old")}
+    about = subject()
+    event = DataLossAssessed(subject=about, loss=Loss(verdict="unknown", replid="old"), at_ms=0)
+    assert (await remembered_after(event)).reported == {(about.master, (about.host, about.port), "old")}
 
 
 @pytest.mark.parametrize(
