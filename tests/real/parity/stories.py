@@ -79,7 +79,8 @@ def tell(port: int, lines: Sequence[str | tuple[bytes, ...]]) -> list[Heard]:
                 muted[who] = {b"off": _FOR_GOOD, b"skip": max(2, muted.get(who, 0)), b"on": 0}.get(words[2].lower(), 0)
             silent = bool(muted.get(who)) or (command == "client|reply" and (was_muted or words[2].lower() != b"on"))
             timeout_s = _SILENT if muted.get(who) else 0.5 if silent else 2.0
-            found = wire.ask(encoded(words), at_least=count, timeout_s=timeout_s, must_answer=not silent)
+            must_answer = not silent or command in _BY_NAME  # CLIENT REPLY does not mute subscriptions
+            found = wire.ask(encoded(words), at_least=count, timeout_s=timeout_s, must_answer=must_answer)
             if command in _MAY_CLOSE:  # on a busy machine the end of the connection comes well after the reply
                 found += wire.read(timeout_s=_SILENT)
             muted[who] = max(0, muted.get(who, 0) - 1)
