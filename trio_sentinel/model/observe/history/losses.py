@@ -40,25 +40,42 @@ def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterat
         if one.file_start is not None and one.file_start.has_only_file and divergence.is_writer(one, newest):
             if any(file_starts.awaits_title(s, other) for other in servers):
                 return
-            loss = _close_file_start(s, master, one, one.file_start)
-            if loss.confirmed != "kept" or one.address == master.current_address:  # a file vouches for no successor
-                yield one.file_start.writer, loss
+            for writer, loss in _close_file_start(s, master, one, one.file_start):
+                yield from ((writer, its) for its in _as_of_now(master, one, loss))
     for one in servers if leads else (observed,):
         for loss in _of_server(s, master, one, newest):
             yield one.address, loss
 
 
-def _close_file_start(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
-    """The report on the last master, after this server has become the master with only its file."""
-    from_files = s.lineage(master).from_files
+def _close_file_start(
+    s: Situation, master: Master, observed: ServerObservation, start: FileStart
+) -> Iterator[tuple[Address, Loss]]:
+    """The reports on the ledger's last entry, after this server has become the master with only its file. They end all
+    others about that replication ID. So they also cover a failed master whose successor never got an entry."""
+    from_files, replid = s.lineage(master).from_files, start.entry.replid
     start.has_only_file = False
-    from_files[start.entry.replid] = is_complete = file_starts.has_all_data(s, master, observed, start)
+    servers = s.observations.masters[master.name].servers.values()
+    writers = (one.address for one in servers if one is not observed and divergence.is_writer(one, replid))
+    starts = [start, *(replace(start, writer=one) for one in writers if one != start.writer)]
+    from_files[replid] = all(file_starts.has_all_data(s, master, observed, one) for one in starts)
     if len(from_files) > MAX_ENTRIES:
         del from_files[next(iter(from_files))]
-    if is_complete:
-        return file_starts.nothing_lost(start)
-    start.awaits_writer = start.writer != observed.address and file_starts.is_complete(start)
-    return file_starts.may_be_cut(s, master, observed, start)
+    for one in starts:
+        if file_starts.has_all_data(s, master, observed, one):
+            yield one.writer, file_starts.nothing_lost(one)
+        else:
+            one.awaits_writer = one.writer != observed.address and file_starts.is_complete(one)
+            yield one.writer, file_starts.may_be_cut(s, master, observed, one)
+
+
+def _as_of_now(master: Master, started: ServerObservation, loss: Loss) -> Iterator[Loss]:
+    """A file vouches for no successor of the server that has `started` from it. But what that file may lack must be
+    reported in any case, because it ends all other reports about the last master."""
+    promoted = None if master.failover is None else master.failover.promoted
+    if loss.confirmed != "kept" or started.address == (promoted or master.address):
+        yield loss
+    elif loss.verdict != "none":
+        yield replace(loss, confirmed="unknown")
 
 
 def _of_server(s: Situation, master: Master, observed: ServerObservation, newest: str) -> Iterator[Loss]:
