@@ -7,6 +7,7 @@ from tests.sim.days.scripted import fault, verdict_on
 from tests.tools.audit.own_days import ALL, BROKEN_LINK, DAYS, MASTER, REPLICA, REPLICAS, cache, day
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.observe.probes import stranded_clients
+from trio_sentinel.model.servers import stock_attempts
 from trio_sentinel.model.servers.data import positions, power_failures, waits
 from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Kind, Role
@@ -91,6 +92,14 @@ def test_the_attempt_of_a_sentinel_that_returns_late_begins_the_pause_again() ->
     faults = fault(Kind.POWER_FAILURE, REPLICA, 1, 48, loading_ms=25_000), fault(Kind.STOP, MASTER, 15, 140)
     verdict = verdict_on(day(*faults, replicas=1))
     assert (verdict.is_writable, verdict.harms, verdict.broken) == (True, set(), None)
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_a_sentinel_whose_return_completes_the_quorum_leads_the_first_attempt(has_bug, monkeypatch) -> None:
+    if has_bug:
+        monkeypatch.setattr(stock_attempts, "has_completed_quorum", lambda *_: False)
+    faults = fault(Kind.PARTITION, MASTER, 1), fault(Kind.POWER_FAILURE, REPLICA, 0, 18)
+    assert verdict_on(day(*faults, replicas=1)).is_slower is has_bug
 
 
 def test_an_election_goes_on_although_a_slow_disk_silences_the_voter() -> None:

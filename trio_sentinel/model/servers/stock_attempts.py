@@ -54,6 +54,13 @@ def attempt_of_returned_peer(s: Situation, master: Master, candidate: RunId) -> 
     return at_ms if has_missed and s.now_ms - at_ms <= LATE_VOTE_MS else None
 
 
+def has_completed_quorum(s: Situation, master: Master, candidate: RunId) -> bool:
+    """Whether there is no quorum without that peer. Stock asks the others as soon as it marks the master as down, and
+    they ask it only a second later. So the first attempt is its own."""
+    others = (s.opinion(master, one) for one in master.peers if one != candidate)
+    return 1 + sum(1 for one in others if one.master_down and s.fresh(one)) < master.settings.quorum
+
+
 def following(master: Master, attempt_at_ms: Millis, at_ms: Millis) -> Millis:
     """That attempt, or else the first of its retries that is not before `at_ms`."""
     pause_ms = max(1, 2 * master.settings.failover_timeout_ms)

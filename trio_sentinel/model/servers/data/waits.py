@@ -65,6 +65,8 @@ def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
     returned_at_ms = s.peer(candidate).command.opened_at_ms or 0
     if not at_master.last_ok_at_ms < returned_at_ms <= timer.stock_attempt_at_ms + stock_attempts.LATE_VOTE_MS:
         return False
+    if returned_at_ms <= timer.stock_attempt_at_ms and stock_attempts.has_completed_quorum(s, master, candidate):
+        return False
     if (best := rank(s, master).best) is not None:
         return s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
     # The peer may accept a replica that is empty or stale here, because it has not seen the master go on.
