@@ -148,3 +148,9 @@ def test_a_failed_master_is_reported_although_its_successor_never_had_a_replica(
         day.boot(host, wait_s=0.5)
     day.advance(60)
     assert day.is_lost(day.accepted[0][2]) and not day.unreported()
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="the master's host is rebuilt, and a second sentinel loses its state")
+@pytest.mark.parametrize("seed", [5092, 5123])
+def test_a_loss_is_reported_although_most_sentinels_have_lost_their_state(seed: int) -> None:
+    assert Day(seed).play().unreported() == []
