@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from tests.sim.test_durable import servers
+from tests.sim.test_durable import report, servers
 from tests.sim.test_rebuilt_hosts import Site, switch_over
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
@@ -98,13 +98,15 @@ class Day(Site):
         return self
 
     def unreported(self) -> list[tuple[float, str]]:
-        """When and where lost writes were accepted. A report on the last second before a blackout covers any master."""
-        reports = (one.event for one in self.events if isinstance(one.event, e.DataLossAssessed))
-        named = {one.subject.host for one in reports if one.loss.verdict != "none"}
+        """When and where lost writes were accepted. A report covers the writes before it, and while the server has not
+        come back, also later ones. A report on the last second before a blackout covers any master."""
+        reports = (one for one in self.events if isinstance(one.event, e.DataLossAssessed))
+        losses = (one for one in reports if one.event.loss.verdict != "none")
+        named = {one.event.subject.host: self.now_s if one.event.loss.pending else one.at_s for one in losses}
         return [
             (at_s, address.host)
             for at_s, address, write in self.accepted
-            if address.host not in named and not any(one.has(write) for one in servers(self))
+            if named.get(address.host, 0) < at_s and not any(one.has(write) for one in servers(self))
             if not (named and any(0 <= off_s - at_s < 2 for off_s in self.blackouts_s))
         ]
 
@@ -150,7 +152,13 @@ def test_a_failed_master_is_reported_although_its_successor_never_had_a_replica(
     assert day.is_lost(day.accepted[0][2]) and not day.unreported()
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the master's host is rebuilt, and a second sentinel loses its state")
 @pytest.mark.parametrize("seed", [5092, 5123])
-def test_a_loss_is_reported_although_most_sentinels_have_lost_their_state(seed: int) -> None:
-    assert Day(seed).play().unreported() == []
+def test_the_last_sentinel_with_its_state_announces_the_loss_while_an_operator_must_choose(seed: int) -> None:
+    """A limit. The master's host is rebuilt and a second sentinel has lost its state, so a majority sees a new
+    deployment. No master serves until the operator chooses, so there is nothing to measure the loss against."""
+    day = Day(seed).play()
+    assert day.unreported() and not any(one.accepts_writes for one in servers(day))
+    assert day.copies() == [False, True, True]
+    reports = [report(day, name) for name in day.sentinels]
+    assert all(one.diagnosis.needs_operator for one in reports)
+    assert any({"master-lost-data", "data-conflict"} <= {problem.code for problem in one.problems} for one in reports)
