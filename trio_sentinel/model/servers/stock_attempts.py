@@ -56,9 +56,12 @@ def attempt_of_returned_peer(s: Situation, master: Master, candidate: RunId) -> 
 
 def has_completed_quorum(s: Situation, master: Master, candidate: RunId) -> bool:
     """Whether there is no quorum without that peer. Stock asks the others as soon as it marks the master as down, and
-    they ask it only a second later. So the first attempt is its own."""
-    others = (s.opinion(master, one) for one in master.peers if one != candidate)
-    return 1 + sum(1 for one in others if one.master_down and s.fresh(one)) < master.settings.quorum
+    they ask it only a second later. So the first attempt is its own. A peer that agreed then counts, even if it has
+    died since."""
+    ago_ms = max(0, s.now_ms - s.observations.masters[master.name].stock_attempt_at_ms)
+    others = ((peer.address, s.opinion(master, one)) for one, peer in master.peers.items() if one != candidate)
+    places = {s.state.address_key(address) for address, said in others if said.master_down and s.fresh(said, ago_ms)}
+    return 1 + len(places) < master.settings.quorum
 
 
 def following(master: Master, attempt_at_ms: Millis, at_ms: Millis) -> Millis:
