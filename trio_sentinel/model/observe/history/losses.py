@@ -57,11 +57,12 @@ def _close_file_start(
     servers = s.observations.masters[master.name].servers.values()
     writers = (one.address for one in servers if one is not observed and divergence.is_writer(one, replid))
     starts = [start, *(replace(start, writer=one) for one in writers if one != start.writer)]
-    from_files[replid] = all(file_starts.has_all_data(s, master, observed, one) for one in starts)
+    has_all = [file_starts.has_all_data(s, master, observed, one) for one in starts]
+    from_files[replid] = all(has_all)
     if len(from_files) > MAX_ENTRIES:
         del from_files[next(iter(from_files))]
-    for one in starts:
-        if file_starts.has_all_data(s, master, observed, one):
+    for one, is_kept in zip(starts, has_all, strict=True):
+        if is_kept:
             yield one.writer, file_starts.nothing_lost(one)
         else:
             one.awaits_writer = one.writer != observed.address and file_starts.is_complete(one)
