@@ -150,7 +150,6 @@ def test_a_power_failure_or_an_old_dump_is(kind, role, persistence) -> None:
     assert suspected_losses(fault(kind, role, 7, 20), persistence)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="no election succeeds while the sentinels need seconds to save a vote")
 @pytest.mark.parametrize("seed", [9990286, 9990383])
 def test_sentinels_with_very_slow_disks_replace_the_master_after_a_blackout(seed) -> None:
     assert verdict_on(day_of(seed, "available"), "available").is_writable

@@ -29,7 +29,7 @@ from trio_sentinel.model.peers import candidacy, silence, trust
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.servers import role_changes, selection
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
-from trio_sentinel.model.servers.data.waits import awaited
+from trio_sentinel.model.servers.data.waits import longest_wait
 from trio_sentinel.model.servers.durable import choice, membership
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -165,8 +165,10 @@ def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
         if choice.blocker(s, master) is not None:
             yield Code.MISSING_REPLICA, NEVER_MS
         yield Code.ITS_TURN, max(membership.informed_at_ms(s, master), master.reinstated_until_ms)
-    elif (better := awaited(s, master)) is not None:
-        yield Code.AWAITS_DATA, better[1] + candidacy.place(s, master) * candidacy.STAND_STEP_MS
+    elif (wait := longest_wait(s, master)) is not None:
+        # The wait ends for all candidates at once, so they take their turns from then on.
+        turn_at_ms = wait[1] + candidacy.place(s, master) * candidacy.stand_step_ms(s, master)
+        yield Code.AWAITS_DATA if s.now_ms < wait[1] else Code.ITS_TURN, turn_at_ms
     yield Code.NOT_AGREED, _partitioned_until_ms(s, master)
     yield Code.ITS_TURN, _turn_at_ms(s, master)
     yield Code.OTHER_ELECTIONS, _batch_until_ms(s)

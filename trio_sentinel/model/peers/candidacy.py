@@ -73,6 +73,11 @@ def is_candidate(master: Master) -> bool:
     return running is not None and running.mode is FailoverMode.AUTOMATIC and isinstance(running.phase, WaitingForVotes)
 
 
+def stand_step_ms(s: Situation, master: Master) -> Millis:
+    """How far apart candidates stand, whatever they have all waited for. Any closer, and they would split the vote."""
+    return max(STAND_STEP_MS, min(_vote_ms(s, master), s.limit_ms(master, MOST_STAND_STEP_MS)))
+
+
 def stand_delay_ms(s: Situation, master: Master) -> Millis:
     """How long this sentinel waits for those ahead of it, once a master is objectively down.
 
@@ -82,9 +87,8 @@ def stand_delay_ms(s: Situation, master: Master) -> Millis:
     """
     if not master.peers:
         return 0
-    step_ms = max(STAND_STEP_MS, min(_vote_ms(s, master), s.limit_ms(master, MOST_STAND_STEP_MS)))
     others = max(0, len(s.fallen()) - 1)
-    step_ms += min(CROWD_STEP_MS * others, MOST_CROWD_STEP_MS)
+    step_ms = stand_step_ms(s, master) + min(CROWD_STEP_MS * others, MOST_CROWD_STEP_MS)
     batch_ms = min(BATCH_WAIT_MS * others, MOST_BATCH_WAIT_MS)
     before = turn(s, master)
     return batch_ms + (before * step_ms + s.rng.below(STAND_JITTER_MS) if before else 0)
@@ -165,7 +169,7 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
     wait_ms = 0 if could_succeed(s, master) else 2 * master.settings.failover_timeout_ms
     if (leader := _other_leader(s, master)) is not None:
         patience_ms = _patience_ms(s, master, leader, attempt_at_ms)
-        wait_ms = max(wait_ms, patience_ms + _after(s, master, leader) * STAND_STEP_MS)
+        wait_ms = max(wait_ms, patience_ms + _after(s, master, leader) * stand_step_ms(s, master))
     return attempt_at_ms + wait_ms
 
 

@@ -24,6 +24,12 @@ NO_WAIT: Final = 0
 
 def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     """A server that may have more than the best replica, and until when an automatic failover waits for it."""
+    wait = longest_wait(s, master)
+    return wait if wait is not None and s.now_ms < wait[1] else None
+
+
+def longest_wait(s: Situation, master: Master) -> tuple[Address, Millis] | None:
+    """The same, even if that time has passed."""
     if not master.s_down:
         return None
     replicas = master.replicas.values()
@@ -36,8 +42,7 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     waits = [(master.address, earliest_promotion_ms(s, master, best))]
     if (better := next(_likely_to_have_more(s, master, ranking, best), None)) is not None:
         waits.append((better, _short_wait_ends_ms(s, master, best)))
-    address, until_ms = max(waits, key=lambda wait: wait[1])
-    return (address, until_ms) if s.now_ms < until_ms else None
+    return max((wait for wait in waits if wait[1] != NO_WAIT), key=lambda wait: wait[1], default=None)
 
 
 # ---------------------------------------------------------------- the invariant
