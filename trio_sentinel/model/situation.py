@@ -197,10 +197,9 @@ class Situation(Struct, eq=False):
             return True
         return self.state.same_address(one.address, other.address)
 
-    def fresh(self, opinion: Opinion, ago_ms: Millis = 0) -> bool:
-        """Whether an opinion still counts, or did `ago_ms` ago: at most five asking periods old (protocol/monitoring.md
-        7.3)."""
-        return self.now_ms - ago_ms - opinion.answered_at_ms <= 5 * self.state.timing.ask_period_ms
+    def fresh(self, opinion: Opinion) -> bool:
+        """Whether an opinion still counts: at most five asking periods old (protocol/monitoring.md 7.3)."""
+        return self.now_ms - opinion.answered_at_ms <= 5 * self.state.timing.ask_period_ms
 
     def is_recent(self, hello_at_ms: Millis) -> bool:
         """Whether a sentinel that said a hello then is still heard."""

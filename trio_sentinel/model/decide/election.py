@@ -367,9 +367,10 @@ def check_election(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def _misses_slow_votes(s: Situation, master: Master, failover: Failover) -> bool:
-    """Whether the votes that have not come could have elected this sentinel, and are from peers that are alive. A dead
-    one must not lengthen the next election."""
-    slow = [one for one in _unheard(s, master, failover) if not master.peers[one].s_down]
+    """Whether the votes that have not come could have elected this sentinel, and are from peers that were alive when
+    asked. A dead one must not lengthen the next election, but a slow save also gets a peer marked as down."""
+    silent_since = ((one, s.peer(one).silent_since_ms or NEVER_MS) for one in _unheard(s, master, failover))
+    slow = [one for one, at_ms in silent_since if not master.peers[one].s_down or at_ms > failover.phase_since_ms]
     return votes_for_me(s, master, failover) + len(slow) >= master.votes_needed
 
 
