@@ -5,7 +5,7 @@ from attrs import evolve
 
 from tests.sim.days.scripted import fault, verdict_on
 from tests.tools.audit.own_days import ALL, BROKEN_LINK, DAYS, MASTER, REPLICA, REPLICAS, cache, day
-from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.events import DataLossAssessed, FailoverStarted
 from trio_sentinel.model.observe.probes import stranded_clients
 from trio_sentinel.model.servers import stock_attempts
 from trio_sentinel.model.servers.data import positions, power_failures, waits
@@ -153,3 +153,38 @@ def test_a_power_failure_or_an_old_dump_is(kind, role, persistence) -> None:
 @pytest.mark.parametrize("seed", [9990286, 9990383])
 def test_sentinels_with_very_slow_disks_replace_the_master_after_a_blackout(seed) -> None:
     assert verdict_on(day_of(seed, "available"), "available").is_writable
+
+
+def test_candidates_take_turns_after_a_wait(monkeypatch) -> None:
+    """In the first election after the blackout, they have not yet measured how long a save takes."""
+    epochs, hear = [], Side._hear
+
+    def note(side, sentinel, event) -> None:
+        hear(side, sentinel, event)
+        if side.set_up and isinstance(event, FailoverStarted):
+            epochs.append(event.epoch)
+
+    monkeypatch.setattr(Side, "_hear", note)
+    verdict_on(day_of(9990286, "available"), "available")
+    assert [one for one in epochs if one > 1] == [2]
+
+
+@pytest.mark.parametrize("fsync_ms", [2500, 4000])
+@pytest.mark.parametrize("replica", [0, 1])
+def test_a_candidate_with_a_fast_disk_waits_for_a_voter_with_a_slow_one(replica, fsync_ms) -> None:
+    """The voter is marked as down while it saves, and the quorum lapses. Neither may delay the next election."""
+    blackout = fault(Kind.POWER_FAILURE, ALL, 3, 10, stays_off=MASTER)
+    slow = fault(Kind.SLOW_DISK, REPLICA, 0, fsync_ms=fsync_ms, replica=replica)
+    verdict = verdict_on(day(blackout, slow, down_after_ms=1000, shares_disk=True))
+    assert verdict.is_writable and verdict.ours_ms < 2 * 60_000  # stock's pause
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_a_returned_sentinel_does_not_complete_the_quorum_again_when_another_one_leaves(seed) -> None:
+    faults = (
+        fault(Kind.POWER_FAILURE, REPLICA, 1, 54, loading_ms=20_000),
+        fault(Kind.STOP, MASTER, 24, 75, saves=True),
+        fault(Kind.PARTITION, Role.SENTINEL, 45, 20),
+    )
+    verdict = verdict_on(evolve(day(*faults, replicas=1, down_after_ms=30_000, seed=seed), is_exact=True))
+    assert verdict.is_writable and verdict.lost_ms == 0

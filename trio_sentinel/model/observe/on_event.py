@@ -26,6 +26,7 @@ from trio_sentinel.model.observe import links, pace
 from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
+from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.servers import role_changes, stock_attempts
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.situation import Situation
@@ -372,9 +373,11 @@ def _setting_changed(s: Situation, event: e.SettingChanged) -> Iterator[Effect]:
 
 def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect]:
     s.observations.unsaved_epoch = event.epoch
-    timer = s.observations.masters[event.subject.master]
+    master, timer = s.state.masters[event.subject.master], s.observations.masters[event.subject.master]
     timer.attempted_at_ms, timer.preferred = s.now_ms, None
-    timer.stock_election_at_ms = stock_attempts.first_with_majority(s, s.state.masters[event.subject.master])
+    timer.stock_election_at_ms = stock_attempts.first_with_majority(s, master)
+    is_due = master.o_down and timer.stock_election_at_ms <= s.now_ms
+    timer.could_stock_win = is_due and candidacy.could_succeed(s, master)
     return iter(())
 
 

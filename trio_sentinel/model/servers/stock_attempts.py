@@ -35,10 +35,13 @@ def first_after(s: Situation, master: Master, at_ms: Millis) -> Millis:
 
 
 def first_with_majority(s: Situation, master: Master) -> Millis:
-    """The first attempt for which enough sentinels are up, if the quorum goes on agreeing, or does so now."""
+    """The first attempt for which enough sentinels are up, if the quorum goes on agreeing, or does so now. Once stock
+    could have won one, that holds for as long as the master is down, whatever becomes of our own election."""
+    timer = s.observations.masters[master.name]
+    if timer.could_stock_win and master.s_down and (master.s_down_since_ms or 0) <= timer.stock_election_at_ms:
+        return timer.stock_election_at_ms
     up = sorted([0, *(s.opinion(master, one).came_back_at_ms for one, peer in master.peers.items() if not peer.s_down)])
     since_ms = up[master.votes_needed - 1] if len(up) >= master.votes_needed else s.now_ms
-    timer = s.observations.masters[master.name]
     next_ms = max(timer.stock_attempt_at_ms, timer.stock_paused_until_ms)
     return following(master, next_ms if master.o_down else max(next_ms, marked_down_at_ms(s, master)), since_ms)
 
@@ -54,13 +57,12 @@ def attempt_of_returned_peer(s: Situation, master: Master, candidate: RunId) -> 
     return at_ms if has_missed and s.now_ms - at_ms <= LATE_VOTE_MS else None
 
 
-def has_completed_quorum(s: Situation, master: Master, candidate: RunId) -> bool:
+def has_completed_quorum(s: Situation, master: Master, candidate: RunId, returned_at_ms: Millis) -> bool:
     """Whether there is no quorum without that peer. Stock asks the others as soon as it marks the master as down, and
-    they ask it only a second later. So the first attempt is its own. A peer that agreed then counts, even if it has
-    died since."""
-    ago_ms = max(0, s.now_ms - s.observations.masters[master.name].stock_attempt_at_ms)
+    they ask it only a second later. So the first attempt is its own. Whoever has agreed since its return counts,
+    even if it is gone again."""
     others = ((peer.address, s.opinion(master, one)) for one, peer in master.peers.items() if one != candidate)
-    places = {s.state.address_key(address) for address, said in others if said.master_down and s.fresh(said, ago_ms)}
+    places = {s.state.address_key(address) for address, said in others if said.agreed_at_ms >= returned_at_ms}
     return 1 + len(places) < master.settings.quorum
 
 

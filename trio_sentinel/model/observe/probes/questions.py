@@ -103,6 +103,8 @@ def answered(s: Situation, heard: i.OpinionHeard) -> tuple[str, ...] | None:
     if heard.address == master.address:
         opinion.answered_at_ms = s.now_ms
         opinion.master_down = heard.down
+        if heard.down:
+            opinion.agreed_at_ms = s.now_ms
         if heard.leader is not None:
             opinion.voted_for = heard.leader
             opinion.vote_epoch = heard.leader_epoch

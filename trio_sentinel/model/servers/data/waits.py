@@ -64,13 +64,14 @@ def is_candidate_early(s: Situation, master: Master, candidate: RunId) -> bool:
     at_master, timer = s.server(master), s.observations.masters[master.name]
     if s.confirmations(master) or at_master.wrote_at_ms is None or candidate not in master.peers:
         return False
-    if not master.o_down:
+    if not master.s_down:
         moments = at_master.came_back_at_ms, timer.vote_refused_at_ms
         return all(at_ms > 0 and s.now_ms - at_ms < LEAST_ELECTION_MS for at_ms in moments)
     returned_at_ms = s.peer(candidate).command.opened_at_ms or 0
     if not at_master.last_ok_at_ms < returned_at_ms <= timer.stock_attempt_at_ms + stock_attempts.LATE_VOTE_MS:
         return False
-    if returned_at_ms <= timer.stock_attempt_at_ms and stock_attempts.has_completed_quorum(s, master, candidate):
+    is_in_time = returned_at_ms <= timer.stock_attempt_at_ms
+    if is_in_time and stock_attempts.has_completed_quorum(s, master, candidate, returned_at_ms):
         return False
     if (best := rank(s, master).best) is not None:
         return s.now_ms < earliest_promotion_ms(s, master, master.replicas[best])
