@@ -95,12 +95,13 @@ def _have_counted_files(servers: Sequence[FakeServer]) -> bool:
     """Whether all flush, have started from complete files, and have had a marker since their last rewrite. A restart
     has then cost them nothing."""
     return all(
-        one.is_served
-        and not one.disk.period_ms
-        and one.has_marked_file
-        and (_is_intact(one) or (one.notes.flushing is not None and one.notes.flushing.is_file_complete))
+        one.is_served and not one.disk.period_ms and one.has_marked_file and (_is_intact(one) or _is_vouched_for(one))
         for one in servers
     )
+
+
+def _is_vouched_for(server: FakeServer) -> bool:
+    return server.notes.flushing is not None and server.notes.flushing.is_file_complete
 
 
 def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:
@@ -108,6 +109,8 @@ def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:
     meter = cluster.network.meter
     if meter is None or not (server.is_served and server.aof_bytes is not None) or server.disk.period_ms:
         return False
+    if server.side_files.copies and not _is_vouched_for(server):
+        return False  # a copy may happen to lack nothing, but no sentinel can know its age
     is_named = all(one.current_address == server.address for one in cluster.watching(name).values())
     others = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
     is_complete = not any(write.confirmed for other in others for write in meter.only_on(other, server))
