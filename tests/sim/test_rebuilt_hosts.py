@@ -832,3 +832,21 @@ def test_a_report_that_the_journal_has_is_not_made_again(durable) -> None:
         site.restart(name)
     site.advance(30)
     assert not any(isinstance(one.event, e.DataLossAssessed) for one in site.events[before:])
+
+
+def test_a_master_that_starts_from_a_copy_waits_for_the_third_host() -> None:
+    """A limit. This copy lacks nothing, but an older one would look the same."""
+    site = Site(1)
+    master = servers(site)[0]
+    site.power_off(2)
+    site.kill(master.address)
+    master.put_back(master.copy())
+    site.kill(site.servers[1], power=True)
+    for host in (0, 1):
+        site.restart(site.servers[host])
+    site.advance(60)
+    found = report(site, "s1").diagnosis
+    assert not any(one.accepts_writes for one in servers(site) if one.runs)
+    assert (found.cause.code, found.cause.fields["servers"]) == ("missing-replica", str(site.servers[2]))
+    site.boot(2, wait_s=30)
+    assert any(one.accepts_writes for one in servers(site)) and site.copies() == [True] * 3
