@@ -1,4 +1,4 @@
-# Everything here sets itself up: it needs make, and a Python >= 3.11 that can create virtual environments.
+# Everything here sets itself up: it needs make, and a Python >= 3.15 that can create virtual environments.
 #   make demo    watch three sentinels fail over a killed master
 #   make test    lint, types, import contracts, then all tests but the long ones
 #   make long    the long tests: searches, whole scenarios, and older servers (.ci/run runs both)
@@ -16,7 +16,7 @@
 #   make lowest  the quick tests with the lowest versions that pyproject.toml allows
 #   make lock    write the lock files anew after a change of pyproject.toml (ARGS=--upgrade: with the newest versions)
 #   make clean   remove .venv and caches
-# Choose another Python with `make PYTHON=python3.12 ...`, another place with `make VENV=/somewhere ...`.
+# Choose another Python with `make PYTHON=python3.15 ...`, another place with `make VENV=/somewhere ...`.
 
 PYTHON ?= python3
 VENV ?= .venv
@@ -101,7 +101,7 @@ $(VENV)/.dev-ready: pyproject.toml requirements-dev.lock | $(BIN)/python
 
 # requirements.lock is for servers: what a plain installation needs; requirements-web.lock has the HTTP port as well; `init`
 # gives the one in trio_sentinel/provision to its hosts. All agree on each version.
-UV_COMPILE = $(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+UV_COMPILE = $(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url \
   --custom-compile-command 'make lock' pyproject.toml
 lock: | $(BIN)/python
 	@$(PYTHON) -m venv $(VENV)/uv && $(VENV)/uv/bin/python -m pip --disable-pip-version-check --quiet install uv
@@ -117,10 +117,10 @@ lowest:
 
 # No half-made environment may look like a whole one: it is removed when a step fails.
 $(BIN)/python:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \
-	  echo "trio-sentinel needs Python 3.11 or later; '$(PYTHON)' is not (try: make PYTHON=python3.12)" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 15))' || { \
+	  echo "trio-sentinel needs Python 3.15 or later; '$(PYTHON)' is not (try: make PYTHON=python3.15)" >&2; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { \
-	  echo "'$(PYTHON)' cannot create virtual environments; install them first (Debian, Ubuntu: apt-get install python3-venv)" >&2; \
+	  echo "'$(PYTHON)' cannot create virtual environments; install its modules venv and ensurepip first" >&2; \
 	  exit 1; }
 	@$(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); exit 1; }
 

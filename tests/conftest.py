@@ -50,6 +50,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 def pytest_collection_finish() -> None:
     """The simulator allocates quickly, and each full garbage collection would walk through all collected tests."""
+    # Hypothesis keeps its generator in a thread-local dictionary, and would warn if that were already frozen.
+    hypothesis.find(hypothesis.strategies.none(), lambda _: True)
     gc.freeze()
     gc.set_threshold(50_000)
 

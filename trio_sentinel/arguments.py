@@ -12,20 +12,17 @@ from collections.abc import Callable
 from datetime import timedelta
 from functools import cache, wraps
 from types import SimpleNamespace
-from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast, get_type_hints
+from typing import Annotated, Any, Final, TypeAlias, cast, get_type_hints
 
 from trio_sentinel.model.conversion import convert
 from trio_sentinel.model.values import Address, is_ip
-
-F = TypeVar("F", bound=Callable[..., Any])
-T = TypeVar("T")
 
 AS_GIVEN: Final = "the function checks this argument itself"
 Seconds: TypeAlias = float | timedelta
 AddressLike: TypeAlias = Annotated[str | tuple[str, int], AS_GIVEN]
 
 
-def checked(function: F) -> F:
+def checked[F: Callable[..., Any]](function: F) -> F:
     """Convert the named arguments of each call to their declared types."""
     code = function.__code__
     positional = code.co_varnames[: code.co_argcount]
@@ -46,7 +43,7 @@ def checked(function: F) -> F:
 
     def call(*values: Any, **keywords: Any) -> Any:
         keywords = {name: converted(name, value) for name, value in keywords.items()}
-        return function(*map(converted, positional, values), *values[len(positional) :], **keywords)
+        return function(*map(converted, positional, values, strict=False), *values[len(positional) :], **keywords)
 
     async def call_async(*values: Any, **keywords: Any) -> Any:
         return await call(*values, **keywords)
@@ -111,7 +108,7 @@ def quoted(text: str) -> str:
     return "'...'" if re.search("://|:.*@|password=", text) else repr(text)
 
 
-def synchronous(name: str, result: T) -> T:
+def synchronous[T](name: str, result: T) -> T:
     """The result of a callback. A coroutine, as from ``lambda: check()``, would count as true. Raises TypeError."""
     if inspect.iscoroutine(result):
         result.close()

@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import warnings
 from functools import partial
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 NAMES: Final = {
     "Level": ("trio_sentinel.model.values", "Level"),
@@ -98,13 +96,13 @@ class OldFields:
         return _field(SIM_FIELDS, self, name)
 
 
-def log(write: T) -> T:
+def log[T](write: T) -> T:
     """A function that gets each line of the log with its level."""
     warn("open_sentinel(log=...)", "logger, which takes a logging.Logger")
     return write
 
 
-def listeners(given: T) -> T:
+def listeners[T](given: T) -> T:
     """Sockets that listen already where the configuration says."""
     warn("open_sentinel(listeners=...)", "port and bind in the configuration")
     return given

@@ -47,6 +47,25 @@ def check_small(path: str) -> None:
     _refuse_size(about.st_size)
 
 
+def exists(path: str | os.PathLike[str]) -> bool:
+    """Raises OSError if that cannot be known. ``Path.exists`` would call a file on a failing disk missing."""
+    return _mode(path) is not None
+
+
+def is_file(path: str | os.PathLike[str]) -> bool:
+    """Like `exists`, for a regular file."""
+    return stat.S_ISREG(_mode(path) or 0)
+
+
+def _mode(path: str | os.PathLike[str]) -> int | None:
+    try:
+        return os.stat(path).st_mode  # noqa: PTH116
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+            return None
+        raise
+
+
 def sync(path: str | os.PathLike[str]) -> None:
     """Flush a file, or the entries of a directory, to the disk. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY)

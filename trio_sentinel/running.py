@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 from attrs import frozen
@@ -53,8 +53,6 @@ from trio_sentinel.wire.conf import Configuration
 from trio_sentinel.wire.conf.extras import NO_EXTRAS, Extras
 from trio_sentinel.wire.conf.peers import PeerProofs
 from trio_sentinel.wire.requests import refuse
-
-T = TypeVar("T")
 
 NOT_OURS: Final = "This sentinel is embedded in an application, which controls its shutdown"
 
@@ -244,7 +242,7 @@ class Running:
         if self._is_over:
             raise trio.ClosedResourceError("this sentinel has been stopped")
 
-    async def until_over(self, wait: Callable[[], Awaitable[T]]) -> T:
+    async def until_over[T](self, wait: Callable[[], Awaitable[T]]) -> T:
         """What `wait` returns. Raises ClosedResourceError when the sentinel is stopped first."""
         self.must_run()
         with trio.CancelScope() as scope:  # no nursery: Ctrl-C would come out in an exception group

@@ -47,7 +47,7 @@ async def commands(stream: trio.abc.ReceiveStream) -> AsyncIterator[list[bytes]]
         while True:
             count = int((await read())[1:])
             yield [await read(int((await read())[1:])) for _ in range(count)]
-    except (EOFError, OSError, trio.BrokenResourceError, trio.ClosedResourceError):
+    except EOFError, OSError, trio.BrokenResourceError, trio.ClosedResourceError:
         return
 
 
@@ -99,7 +99,7 @@ class Store:
         try:
             async for data in client.waiting:
                 await stream.send_all(data)
-        except (OSError, trio.BrokenResourceError):
+        except OSError, trio.BrokenResourceError:
             client.scope.cancel()
 
     def answer(self, client: Client, words: list[bytes]) -> bytes:

@@ -33,7 +33,7 @@ def test_a_saved_run_is_restored_whole(tmp_path) -> None:
 
 @pytest.mark.long
 @pytest.mark.timeout(1200)  # tracing takes up to two minutes of CPU, and other tests share the cores
-@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the instructions are those of Python 3.11")
+@pytest.mark.skipif(sys.version_info[:2] != (3, 15), reason="the instructions are those of Python 3.15")
 def test_a_sentinel_does_as_much_work_as_published() -> None:
     """If a change is intended: ``make figures ARGS='--only work'``."""
     rows = re.findall(r"\| (.+) \| ([\d,]+) \|", pages.blocks(pages.PERFORMANCE.read_text())["work"])

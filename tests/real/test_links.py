@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 import pytest
@@ -33,7 +33,6 @@ pytestmark = pytest.mark.real
 
 MY_ID = RunId("0123456789abcdef0123456789abcdef01234567")
 OTHER = RunId("fedcba9876543210fedcba9876543210fedcba98")
-T = TypeVar("T")
 
 
 @pytest.fixture
@@ -102,7 +101,7 @@ class Links:
             self.links.execute(order)
         self.links.flush()
 
-    async def wait(self, kind: type[T]) -> T:
+    async def wait[T](self, kind: type[T]) -> T:
         """The next thing of this kind that is heard."""
         with trio.fail_after(60):
             while True:

@@ -26,7 +26,7 @@ def validity(path: str) -> list[Validity]:
     """The dates of each certificate in a PEM file; none for what cannot be read."""
     try:
         return [_dates(base64.b64decode(found)) for found in _PEM.findall(read_small(path))]
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return []
 
 

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import msgspec
 from attrs import define, field
@@ -42,7 +42,6 @@ Migration: TypeAlias = Callable[[dict[str, Any]], dict[str, Any]]
 MIGRATIONS: Final[tuple[Migration, ...]] = ()
 """The first one turns the content of a row of version 1 into that of version 2, and so on. A new field that has a
 default needs none."""
-T = TypeVar("T")
 _MAGIC: Final = b"SQLite format 3\0"
 _SIZE: Final = (
     "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size"
@@ -243,7 +242,7 @@ class JournalFile:
             )
             return list(self._read(rows, JournalEntry))
 
-    def _read(self, rows: Iterable[tuple[int, str]], kind: type[T]) -> Iterator[T]:
+    def _read[T](self, rows: Iterable[tuple[int, str]], kind: type[T]) -> Iterator[T]:
         """Rows as what they hold; one that cannot be understood is left out."""
         for version, body in rows:
             with suppress(msgspec.DecodeError):

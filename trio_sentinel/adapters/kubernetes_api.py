@@ -94,7 +94,7 @@ def _retry_after_s(header: str) -> float:
         seconds = (
             float(header) if header.strip().isdecimal() else parsedate_to_datetime(header).timestamp() - time.time()
         )
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
     return min(max(seconds, 0.0), MAX_RETRY_AFTER_S)
 
@@ -117,7 +117,7 @@ def connected(settings: Kubernetes, *, answer_s: float = ANSWER_S) -> Iterator[S
     except OSError as error:
         name = error.filename or f"{settings.account_dir}/ca.crt"
         raise ApiError(f"The service account cannot be used: {name}: {error.strerror or error}") from error
-    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT  # set since Python 3.13; CAs of older clusters have no key IDs
+    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT  # CAs of older clusters have no key IDs
     connection = http.client.HTTPSConnection(host.strip("[]"), int(port), timeout=answer_s, context=trusted)
     try:
         yield Session(namespace, connection, token)

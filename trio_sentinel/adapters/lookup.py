@@ -11,7 +11,7 @@ def ask_system_for_all(host: str) -> tuple[str, ...]:
     """The addresses of `host`, the best one first. Blocks."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):  # an unknown name, or none that can exist: a part of it is empty or too long
+    except OSError, UnicodeError:  # an unknown name, or none that can exist: a part of it is empty or too long
         return ()
     return tuple(dict.fromkeys(str(one[4][0]) for one in found))
 

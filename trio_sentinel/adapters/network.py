@@ -191,7 +191,7 @@ def backlog_warning(backlog: int) -> str | None:
     """The warning that the kernel allows a shorter queue than configured; None when it allows it, or does not say."""
     try:
         allowed = int(SOMAXCONN.read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     if 0 < allowed < backlog:
         return (

@@ -64,7 +64,7 @@ class Salvaged:
         """None if `path` is something else."""
         try:
             return cls(path, msgspec.json.decode(read_small(path / RECORD), type=SalvageRecord))
-        except (FileNotFoundError, NotADirectoryError, msgspec.DecodeError):
+        except FileNotFoundError, NotADirectoryError, msgspec.DecodeError:
             return None
 
     @property

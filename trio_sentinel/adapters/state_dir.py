@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import ConfigError, StartupError
-from trio_sentinel.files import read_small
+from trio_sentinel.files import exists, read_small
 from trio_sentinel.wire.conf import Configuration, load_configuration, rewrite_configuration
 from trio_sentinel.wire.conf.in_place import has_zeroed_statements
 from trio_sentinel.wire.conf.merge import merge
@@ -101,7 +101,7 @@ def merged_with_state(now: Configuration, operator: bytes, state_dir: str) -> Me
     old_state = disk.read_configuration(state_path, if_any=True)
     old_operator = disk.read_configuration(operator_path, if_any=True)
     # `save` creates the second file only after a whole state. Until then, the state may have been put there by hand.
-    if Path(operator_path).exists() and Path(state_path).exists() and (damage := _damage(state_path, old_state)):
+    if exists(operator_path) and exists(state_path) and (damage := _damage(state_path, old_state)):
         raise _corrupt(state_path, ConfigError(damage))
     if not old_state.strip():
         state = operator

@@ -164,7 +164,7 @@ def _raise_limit(needed: int, hard: int) -> str | None:
     is_unlimited = hard == resource.RLIM_INFINITY
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard if is_unlimited else max(needed, hard)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         if not is_unlimited:
             resource.setrlimit(resource.RLIMIT_NOFILE, (min(needed, hard), hard))
         return "Operation not permitted"

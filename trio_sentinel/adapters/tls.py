@@ -62,8 +62,8 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
     server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.verify_mode = _CLIENT_CHECKS[directives.tls_auth_clients]
     _load_certificate(server, directives.tls_cert_file, directives.tls_key_file, directives.tls_key_file_pass)
-    odd = _configure(server, directives)
-    odd += [f"Peers will reject this sentinel: {problem}" for problem in _out_of_date(directives)]
+    _configure(server, directives)
+    odd = [f"Peers will reject this sentinel: {problem}" for problem in _out_of_date(directives)]
     client = replication_context(directives) if directives.tls_replication else None
     chains = directives.tls_cert_file, None if client is None else _client_pair(directives)[0]
     certificates = read_expiry(chains, directives.tls_ca_cert_file)
@@ -218,9 +218,8 @@ def _shake(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
                 side.do_handshake()
 
 
-def _configure(context: ssl.SSLContext, directives: Directives) -> list[str]:
-    """Set everything but the certificate; returns warnings about directives that have no effect here."""
-    odd = []
+def _configure(context: ssl.SSLContext, directives: Directives) -> None:
+    """Set everything but the certificate."""
     _choose_versions(context, directives.tls_protocols)
     authority, directory = directives.tls_ca_cert_file or None, directives.tls_ca_cert_dir or None
     if (authority or directory) and context.protocol is ssl.PROTOCOL_TLS_SERVER:
@@ -232,15 +231,10 @@ def _configure(context: ssl.SSLContext, directives: Directives) -> list[str]:
         except ssl.SSLError as error:
             raise StartupError(f"Failed to configure ciphers: {directives.tls_ciphers}", FAILED) from error
     if directives.tls_ciphersuites:
-        choose = getattr(context, "set_ciphersuites", None)  # Python 3.15 and later
-        if choose is None:
-            odd.append("This Python cannot set tls-ciphersuites; the defaults of the TLS library are used.")
-        else:
-            try:
-                choose(directives.tls_ciphersuites)
-            except ssl.SSLError as error:
-                reason = directives.tls_ciphersuites
-                raise StartupError(f"Failed to configure ciphersuites: {reason}", FAILED) from error
+        try:
+            context.set_ciphersuites(directives.tls_ciphersuites)
+        except ssl.SSLError as error:
+            raise StartupError(f"Failed to configure ciphersuites: {directives.tls_ciphersuites}", FAILED) from error
     if directives.tls_prefer_server_ciphers:
         context.options |= ssl.OP_CIPHER_SERVER_PREFERENCE
     else:
@@ -256,7 +250,6 @@ def _configure(context: ssl.SSLContext, directives: Directives) -> list[str]:
         except OSError as error:
             path = directives.tls_dh_params_file
             raise StartupError(f"Failed to load DH params file: {path}: {_words(error)}", FAILED) from error
-    return odd
 
 
 def _choose_versions(context: ssl.SSLContext, words: str) -> None:

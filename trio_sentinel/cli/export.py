@@ -114,7 +114,7 @@ def _kept_elsewhere(command: CommandLine) -> str | None:
         tls = None if contexts is None else contexts.client
         access = Access(user=None, password=directives.requirepass or None, tls=tls, timeout_s=1.0)
         told = trio.run(ask)
-    except (NoAnswer, StartupError):
+    except NoAnswer, StartupError:
         return None
     kept = info_fields(told).get("config_file", "")
     return kept if kept and Path(kept).resolve() != Path(command.path).resolve() else None

@@ -190,7 +190,7 @@ def _count(one: Salvaged) -> int | None:
     """None for a whole dataset or a damaged stream."""
     try:
         return one.count().writes if one.has_commands and not one.is_modified() else None
-    except (ProtocolError, FileNotFoundError):
+    except ProtocolError, FileNotFoundError:
         return None
 
 

@@ -9,7 +9,7 @@ import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 from msgspec.structs import replace
@@ -23,9 +23,6 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.login import Handshake
 from trio_sentinel.wire.replies import MAX_REPLY, ErrorText, client_reader
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 CHUNK: Final = 256 * 1024
 BATCH: Final = 200
@@ -165,7 +162,7 @@ async def open_connection(
     raise NoAnswer(where, _silent(where, access.timeout_s if stream is None else PATIENCE * access.timeout_s))
 
 
-async def at_once(ask: Callable[[T], Awaitable[R]], everybody: Iterable[T]) -> list[R]:
+async def at_once[T, R](ask: Callable[[T], Awaitable[R]], everybody: Iterable[T]) -> list[R]:
     """Ask them all at the same time. The answers are in the order of `everybody`."""
     answers: dict[int, R] = {}
 

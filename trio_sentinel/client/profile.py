@@ -186,10 +186,10 @@ def _group(name: str, table: Mapping[str, Any], directory: Path, place: str) -> 
             raise Unusable(f"'{inline}' and '{file}' are both set{place}. Remove one")
     if "key" in table and "cert" not in table:
         raise Unusable(f"'key'{place} also needs 'cert'")
-    values = {**table, **{key: tuple(dict.fromkeys(table.get(key, ()))) for key in _LISTS}}
+    values: dict[str, Any] = {**table, **{key: tuple(dict.fromkeys(table.get(key, ()))) for key in _LISTS}}
     if values.get("tls") is False:  # also overrides the files that it inherits
         values |= dict.fromkeys(("cacert", "cert", "key"))
-    paths = {key: str(directory / _expanded(values[key])) for key in _PATHS if values.get(key)}
+    paths: dict[str, Any] = {key: str(directory / _expanded(values[key])) for key in _PATHS if values.get(key)}
     return Group(name=name, **(values | paths))
 
 

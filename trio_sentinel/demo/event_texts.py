@@ -53,7 +53,7 @@ class EventDescriber:
         words = event.payload.split()
         try:
             return EVENT_TEXTS[event.channel](self, event.sentinel, words)
-        except (KeyError, IndexError, ValueError):
+        except KeyError, IndexError, ValueError:
             return EventText(event.payload, Importance.MINOR)
 
     def instance(self, words: list[str]) -> str:

@@ -88,7 +88,7 @@ def _positions(info: object) -> list[Position]:
         own = Position(fields["master_replid"], int(fields["master_repl_offset"]))
         before = Position(fields["master_replid2"], int(fields["second_repl_offset"]) - 1)
         counts = fields["role"] == "master" and fields["repl_backlog_active"] == "1"  # else the offset stands still
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return []
     return [own, before] if counts else []
 

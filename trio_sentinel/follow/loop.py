@@ -72,6 +72,6 @@ class Loop(asyncio.SelectorEventLoop):
             lookup.set_running_or_notify_cancel()  # from now on no caller's timeout cancels it
             try:
                 _thread.start_new_thread(look_up, ())  # `Thread.start` would block
-            except RuntimeError:  # Python 3.12 starts no thread at exit
+            except RuntimeError:  # the process is exiting, or has too many threads
                 look_up()
         return await asyncio.wrap_future(lookup, loop=self)

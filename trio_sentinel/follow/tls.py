@@ -10,8 +10,8 @@ def client_context(
 ) -> ssl.SSLContext:
     """A context that trusts these certificate authorities, or the system's if none is given. Raises OSError.
 
-    It accepts the certificates that Redis and Valkey accept, on every Python version. Since Python 3.13,
-    ``ssl.create_default_context`` rejects a CA without key usage, which is what ``openssl req -x509`` creates.
+    It accepts the certificates that Redis and Valkey accept. ``ssl.create_default_context`` rejects a CA without key
+    usage, which is what ``openssl req -x509`` creates.
     """
     context = ssl.create_default_context(cafile=cafile, capath=capath)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

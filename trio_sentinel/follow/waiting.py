@@ -72,5 +72,5 @@ def trio_token() -> Any:
     """The token of this thread's Trio run, or None."""
     try:
         return sys.modules["trio"].lowlevel.current_trio_token()
-    except (KeyError, RuntimeError, AttributeError):  # no Trio; another event loop; another thread is importing it
+    except KeyError, RuntimeError, AttributeError:  # no Trio; another event loop; another thread is importing it
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping
 from functools import partial
-from typing import Any, TypedDict, TypeVar, Unpack, cast, overload
+from typing import Any, TypedDict, Unpack, cast, overload
 
 import trio
 from msgspec.structs import replace
@@ -63,10 +63,6 @@ LOOK_AGAIN_S = 0.05
 """The polling interval of `wait_ready`, since not everything it depends on produces an event."""
 DRAIN_AGAIN_MS = 60_000
 """A drain request is renewed at this interval, so that it does not keep waiting for a caller that has gone."""
-
-A = TypeVar("A", bound=Event)
-B = TypeVar("B", bound=Event)
-C = TypeVar("C", bound=Event)
 
 
 class MasterChanges(TypedDict, total=False):
@@ -184,11 +180,13 @@ class Sentinel:
     @overload
     def events(self) -> EventStream[Event]: ...
     @overload
-    def events(self, first: type[A], /) -> EventStream[A]: ...
+    def events[A: Event](self, first: type[A], /) -> EventStream[A]: ...
     @overload
-    def events(self, first: type[A], second: type[B], /) -> EventStream[A | B]: ...
+    def events[A: Event, B: Event](self, first: type[A], second: type[B], /) -> EventStream[A | B]: ...
     @overload
-    def events(self, first: type[A], second: type[B], third: type[C], /) -> EventStream[A | B | C]: ...
+    def events[A: Event, B: Event, C: Event](
+        self, first: type[A], second: type[B], third: type[C], /
+    ) -> EventStream[A | B | C]: ...
     @overload
     def events(self, *kinds: EventKind | Iterable[EventKind]) -> EventStream[Event]: ...
     def events(self, *kinds: type[Any] | str | Iterable[EventKind]) -> EventStream[Any]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, TypeVar, get_type_hints
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, get_type_hints
 
 from msgspec import Struct
 from msgspec.structs import force_setattr
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 else:
     StrPath = str  # as msgspec reads it from a file, and as `convert_fields` leaves it
 
-S = TypeVar("S", bound=Struct)
 
 SET_LATER: Final[Any] = None
 """The default of a field that `__post_init__` computes."""
@@ -49,7 +48,7 @@ def convert_fields(table: Struct) -> None:
             force_setattr(table, name, convert(f"{kind.__name__}.{name}", value, get_type_hints(kind)[name]))
 
 
-def often_set(struct: type[S]) -> type[S]:
+def often_set[S: Struct](struct: type[S]) -> type[S]:
     """For a struct whose attributes are set all the time: msgspec's own way to set one takes three times as long.
 
     That way tells the garbage collector of a struct that got its first container. Without it, no such struct may be

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from datetime import timedelta
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from attrs import Factory, define
 
@@ -47,12 +47,11 @@ PROBLEMS: Final = {
 CHANGES: Final = frozenset({"+monitor", "-monitor", "+set", "+reset-master", "globals-changed", "command-run"})
 """What operators request of one sentinel. Operators who send a request to all of them are named when it matters."""
 DEMOTIONS: Final = frozenset({"+convert-to-slave", "+fix-slave-config", "+slave-reconf-sent"})
-T = TypeVar("T")
-_Waiting: TypeAlias = dict[str, tuple[float, T]]
+type _Waiting[T] = dict[str, tuple[float, T]]
 """By master: when something is reported, unless it is over by then, and what."""
 
 
-def _due(waiting: _Waiting[T], now_s: float) -> list[tuple[str, T]]:
+def _due[T](waiting: _Waiting[T], now_s: float) -> list[tuple[str, T]]:
     """What must be reported now; it does not wait any more."""
     names = [name for name, (due_s, _) in waiting.items() if due_s <= now_s]
     return [(name, waiting.pop(name)[1]) for name in names]

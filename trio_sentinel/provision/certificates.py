@@ -1,5 +1,5 @@
 """The certificate authority and the hosts' certificates. They have the extensions that ``VERIFY_X509_STRICT`` requires,
-which Python sets by default since 3.13."""
+which Python sets by default."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@
 set -eu
 folder=$(CDPATH= cd -- "$(dirname -- "$0")" && pwd)
 release=@RELEASE@
-python=${PYTHON:-python3}
+python=${PYTHON:-$(command -v python3.15 || echo python3)} # a distribution's python3 is often older
 
 fail() {
     printf '%s\n' "$@" >&2
@@ -22,9 +22,9 @@ flock --nonblock 9 || { echo "Waiting for another install.sh on this host to fin
 
 # Each release has a virtual environment of its own, so running processes keep their code until they are restarted.
 if [ ! -e "$release/complete" ]; then
-    "$python" -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
-        fail "This needs Python 3.11 or later with venv. On Debian and Ubuntu: apt-get install python3-venv" \
-            "To use another Python: PYTHON=/usr/bin/python3.12 sh $0"
+    "$python" -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ||
+        fail "This needs Python 3.15 or later with venv, in a place that all users can read. Nothing was changed." \
+            "To choose the Python: PYTHON=/opt/python/bin/python3 sh $0"
     # After an interrupted copy, these can be another release's files, which have the same names.
     [ "$(cat "$folder/requirements.lock" "$folder/@WHEEL@" | sha256sum)" = "@DIGEST@  -" ] ||
         fail "The folder is incomplete. Copy it again: the wheel or requirements.lock does not match install.sh"

@@ -20,7 +20,7 @@ WHEEL: Final = f"trio_sentinel-{VERSION}-py3-none-any.whl"
 REQUIREMENTS: Final = "requirements.lock"
 LICENSE: Final = "licenses/LICENSE"
 METADATA: Final = {
-    "METADATA": f"Metadata-Version: 2.4\nName: trio-sentinel\nVersion: {VERSION}\nRequires-Python: >=3.11\n"
+    "METADATA": f"Metadata-Version: 2.4\nName: trio-sentinel\nVersion: {VERSION}\nRequires-Python: >=3.15\n"
     "License-Expression: BSD-3-Clause\nLicense-File: LICENSE\n",
     "WHEEL": "Wheel-Version: 1.0\nGenerator: trio-sentinel\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
     "entry_points.txt": "[console_scripts]\ntrio-sentinel = trio_sentinel.__main__:main\n",

@@ -64,5 +64,5 @@ def load(directory: Path, master: str) -> Settings | None:
         return None
     try:
         return msgspec.json.decode(read_small(directory / manifest.server_settings(master)), type=Settings)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None

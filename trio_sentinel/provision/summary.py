@@ -320,7 +320,7 @@ def _install(screen: Screen, plan: Plan, hosts: Sequence[str], losing_members: C
     target = shlex.quote(f"root@[{first}]:" if ":" in first else f"root@{first}:")
     screen.say(f"  scp -r {_quoted(plan.folder / folder)} {target}")
     if new or not plan.writes:  # the output of the first run may be gone
-        screen.say(f"  ssh root@{first} apt-get install -y python3-venv haproxy redis-server")
+        screen.say(f"  ssh root@{first} apt-get install -y haproxy redis-server")
     screen.say(f"  ssh root@{first} sh {folder.name}/install.sh")
     notes = ["For Valkey, replace redis-server with valkey-server."] if new else []
     if hosts[1:]:

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from trio_sentinel.files import read_small
+from trio_sentinel.files import exists, read_small
 from trio_sentinel.model.values import is_ip
 from trio_sentinel.provision import contents, flushing, relays, vault
 from trio_sentinel.provision.atomic import write_file
@@ -191,12 +191,12 @@ def _read_vault(folder: Path) -> Vault | None:
         raise Refused(f"{folder} exists and is not a folder. Choose another name, or run init in another directory")
     content = _content(folder / VAULT)
     if content is None:
-        if (folder / contents.HOSTS).is_dir() and (folder / contents.CA_CERTIFICATE).exists():
+        if (folder / contents.HOSTS).is_dir() and exists(folder / contents.CA_CERTIFICATE):
             raise Refused(
                 f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not match those on the "
                 "hosts. Without a backup, see 'Replacing lost secrets' in docs/rotation.md"
             )
-        if folder.exists() and any(folder.iterdir()):
+        if exists(folder) and any(folder.iterdir()):
             raise Refused(
                 f"The folder {folder} is in use: it has files that init did not write. "
                 "Choose another name, or run init in another directory"

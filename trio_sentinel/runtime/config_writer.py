@@ -85,7 +85,7 @@ class ConfigWriter:
             return None  # a save is on its way, or fails and is retried every second
         try:
             return await self._store.check()
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             self.request_save(self._wanted, urgent=True)
         return None
 
@@ -112,7 +112,7 @@ class ConfigWriter:
         self._saving_since_s = began = trio.current_time()
         try:
             await self._store.save(snapshot)
-        except (OSError, RuntimeError) as error:  # Python before 3.13 raises RuntimeError for a loop of symbolic links
+        except OSError as error:
             self.failed_saves += 1
             self._hear(ConfigSaveFailed(version, str(error)))
         else:

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import trio
 from msgspec.structs import replace
@@ -51,7 +51,6 @@ LAST_WRITE_S: Final = 1.0
 OFF: Final = "it is disabled"
 SILENT: Final = "the disk is not responding"
 REMEDY: Final = "Failovers are not affected. To move or disable the journal, set [journal] in sentinel.toml"
-T = TypeVar("T")
 
 
 class JournalStore(Protocol):
@@ -205,11 +204,11 @@ class Journal:
                 # The disk is slow: the file is closed when the thread that still writes has ended.
                 threading.Thread(target=self._alone, args=(self._store.close,), daemon=True).start()
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _in_thread[T](self, work: Callable[[], T]) -> T:
         """One call after the other. A disk that does not answer holds the thread, not its caller."""
         return await trio.to_thread.run_sync(self._alone, work, abandon_on_cancel=True, limiter=self._one)
 
-    def _alone(self, work: Callable[[], T]) -> T:
+    def _alone[T](self, work: Callable[[], T]) -> T:
         with self._lock:
             return work()
 
@@ -326,7 +325,7 @@ class Journal:
         """The last `limit` failovers and the last `limit` entries; with `after`, the first ones with a greater id."""
         return await self._read(lambda report: report, master, after, limit)
 
-    def ask(
+    def ask[T](
         self, encode: Callable[[HistoryReport], T], master: str | None, after: int | None, limit: int
     ) -> Callable[[Callable[[T], None]], None]:
         """The history for callers that cannot await: what this returns gets a callback for the answer."""
@@ -339,7 +338,9 @@ class Journal:
 
         return begin
 
-    async def _read(self, encode: Callable[[HistoryReport], T], master: str | None, after: int | None, limit: int) -> T:
+    async def _read[T](
+        self, encode: Callable[[HistoryReport], T], master: str | None, after: int | None, limit: int
+    ) -> T:
         """The history as `encode` writes it. Both are done in the thread, because it may take long."""
         limit = min(limit, MAX_LIMIT)
         recent, records = tuple(self._recent), tuple(self._records.values())

@@ -9,7 +9,7 @@ from __future__ import annotations
 import traceback
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from typing import Final, ParamSpec
+from typing import Final
 
 import trio
 from attrs import Factory, define
@@ -22,8 +22,6 @@ FIRST_DELAY_S: Final = 1.0
 MAX_DELAY_S: Final = 30.0
 STABLE_S: Final = 60.0
 """A service that has run this long since its restart is healthy again, and its backoff is reset."""
-
-P = ParamSpec("P")
 
 
 @define(eq=False, repr=False)
@@ -68,7 +66,7 @@ class OptionalServices:
             raise error
         self._raised_outside[name].value = error
 
-    def guarded(self, name: str, function: Callable[P, None]) -> Callable[P, None]:
+    def guarded[**P](self, name: str, function: Callable[P, None]) -> Callable[P, None]:
         """`function` of a service, for callers that must not see its exceptions."""
 
         def call(*args: P.args, **kwargs: P.kwargs) -> None:

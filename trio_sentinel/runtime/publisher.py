@@ -14,7 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeAlias
 
 import trio
 from attrs import Factory, define
@@ -30,8 +30,6 @@ from trio_sentinel.wire import glob, resp
 from trio_sentinel.wire.discovery import Discovery
 from trio_sentinel.wire.log_fields import LogFields, fields_of
 from trio_sentinel.wire.notifications import Notification, Notifications, notifications_of
-
-E_co = TypeVar("E_co", covariant=True)
 
 SLICE_S: Final = 0.003
 """Subscribers are served for this long, then other clients get their turn. Each slice waits for a turn of the
@@ -129,7 +127,7 @@ class Fitting(Struct, eq=False):
 
 
 @define(eq=False, repr=False)
-class EventStream(Generic[E_co]):
+class EventStream[E]:
     """The events for one reader, as an async iterator, and as a block that ends it."""
 
     _send: trio.MemorySendChannel[Any]
@@ -137,19 +135,19 @@ class EventStream(Generic[E_co]):
     _wants: Callable[[Event], bool] | None = None
     _too_slow: bool = False
 
-    async def __aenter__(self) -> EventStream[E_co]:
+    async def __aenter__(self) -> EventStream[E]:
         return self
 
     async def __aexit__(self, *failure: object) -> None:
         self._send.close()
         self._receive.close()
 
-    def __aiter__(self) -> EventStream[E_co]:
+    def __aiter__(self) -> EventStream[E]:
         return self
 
-    async def __anext__(self) -> E_co:
+    async def __anext__(self) -> E:
         try:
-            event: E_co = await self._receive.receive()
+            event: E = await self._receive.receive()
             return event
         except trio.EndOfChannel:
             if self._too_slow:
@@ -166,7 +164,7 @@ class EventStream(Generic[E_co]):
             self._too_slow = True
             self._send.close()
             return False
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             return False  # its block was left
         return True
 

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from trio_sentinel.errors import StartupError
-from trio_sentinel.files import sync
+from trio_sentinel.files import exists, sync
 from trio_sentinel.model.records.provenance import UNRECORDED, Provenance
 from trio_sentinel.serve import aof_tail, control, data_files
 from trio_sentinel.serve.control import Control, Exit, Extent, Files
@@ -153,7 +153,7 @@ def save_provenance(conf: ServerConf, provenance: Provenance | None, former: For
         draft.write_bytes(content)
         sync(draft)
     except OSError as error:
-        if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not record.exists():
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not exists(record):
             raise
         with record.open("r+b") as file:
             file.write(content.ljust(record.stat().st_size))
@@ -197,7 +197,7 @@ def _extent(conf: ServerConf, listed: list[data_files.Listed]) -> Extent | None:
     about, manifest = last.path.stat(), data_files.manifest_file(conf).stat()
     times = (manifest.st_mtime_ns, manifest.st_ctime_ns) if manifest.st_nlink == 1 else None
     extent = Extent(last.sequence, last.path.name, about.st_ino, about.st_size, manifest_times=times)
-    if (base := newest.get(b"b")) is None or not base.path.exists():
+    if (base := newest.get(b"b")) is None or not exists(base.path):
         return extent
     about = base.path.stat()
     return extent._replace(base=base.path.name, base_stamp=(about.st_ino, about.st_mtime_ns))

@@ -18,7 +18,8 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final, NamedTuple
 
-from trio_sentinel.files import sync
+from trio_sentinel import files
+from trio_sentinel.files import is_file, sync
 from trio_sentinel.serve import compressed
 from trio_sentinel.serve.saved import (
     HEAD_BYTES,
@@ -45,7 +46,7 @@ def path_of(conf: ServerConf, name: str) -> Path:
 
 def exists(conf: ServerConf, name: str) -> bool:
     """Whether the data directory has this file; False if it cannot be read."""
-    return os.path.exists(path_of(conf, name))  # noqa: PTH110 - Path.exists raises PermissionError
+    return path_of(conf, name).exists()
 
 
 def saved_data(conf: ServerConf) -> Saved:
@@ -73,7 +74,7 @@ class Listed(NamedTuple):
 
 def listed_files(conf: ServerConf) -> list[Listed]:
     """The manifest that the server will load. Empty on any doubt. Raises OSError."""
-    if not conf.appendonly or Path(conf.aof_file).exists():
+    if not conf.appendonly or files.exists(conf.aof_file):
         return []
     with manifest_file(conf).open("rb") as file:
         text = file.read(MAX_MANIFEST_BYTES)
@@ -85,19 +86,19 @@ def listed_files(conf: ServerConf) -> list[Listed]:
         return [
             Listed(Path(conf.aof_dir, os.fsdecode(one[b"file"])), one[b"type"], int(one[b"seq"])) for one in entries
         ]
-    except (Unbalanced, KeyError, ValueError):
+    except Unbalanced, KeyError, ValueError:
         return []
 
 
 def incremental_paths(conf: ServerConf) -> list[Path]:
     """The incremental files that the server will load, in order. Empty on any doubt. Raises OSError."""
     paths = [one.path for one in listed_files(conf) if one.kind == b"i"]
-    return paths if all(path.is_file() for path in paths) else []
+    return paths if all(is_file(path) for path in paths) else []
 
 
 def log_paths(conf: ServerConf) -> list[Path]:
     """The files that end with commands: the `incremental_paths`, or the only file of Redis 6. Raises OSError."""
-    return [Path(conf.aof_file)] if Path(conf.aof_file).is_file() else incremental_paths(conf)
+    return [Path(conf.aof_file)] if is_file(conf.aof_file) else incremental_paths(conf)
 
 
 def checkpoints_file(conf: ServerConf) -> Path:

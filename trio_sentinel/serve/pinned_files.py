@@ -12,7 +12,7 @@ from pathlib import Path
 
 import trio
 
-from trio_sentinel.files import sync
+from trio_sentinel.files import exists, is_file, sync
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve.data_files import aof_files, make_aside, manifest_file, name_of, saved_data
@@ -44,7 +44,7 @@ class Pins:
         """The server may have copied another master. Move the links to a directory that nothing deletes."""
         were_set, self._are_set = self._are_set, False
         with suppress(OSError):
-            if were_set and self._folder.exists():
+            if were_set and exists(self._folder):
                 aside = await trio.to_thread.run_sync(self._move_aside)
                 text = "The server may have copied a master that serve had not checked"
                 self._log(Level.WARNING, f"{text}. Its previous files are in {aside}")
@@ -52,7 +52,7 @@ class Pins:
     async def settle(self) -> None:
         """Before a start: deal with the links of an earlier process, which may have ended in the middle of a race."""
         with suppress(OSError):
-            self._are_set = self._folder.exists()
+            self._are_set = exists(self._folder)
             await (self.keep() if self._are_set and self._has_other_files() else self.release())
 
     def _link(self) -> None:
@@ -69,7 +69,7 @@ class Pins:
 
     def _has_other_files(self) -> bool:
         present = {path.stat().st_ino for path in aof_files(self._conf)}
-        links = (one for one in self._folder.rglob("*") if one.is_file() and one.suffix != ".manifest")
+        links = (one for one in self._folder.rglob("*") if is_file(one) and one.suffix != ".manifest")
         return any(one.stat().st_ino not in present for one in links)
 
     def _move_aside(self) -> Path:

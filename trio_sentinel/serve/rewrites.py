@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 import trio
 
-from trio_sentinel.files import sync
+from trio_sentinel.files import exists, sync
 from trio_sentinel.model.values import Marker
 from trio_sentinel.serve.aof_tail import TIMEOUT_S, read_tail_in_time
 from trio_sentinel.serve.data_files import carried_files, incremental_paths
@@ -43,7 +43,7 @@ async def follow_rewrites(conf: ServerConf) -> None:
 async def _finish(conf: ServerConf) -> None:
     link, _ = carried_files(conf)
     with suppress(OSError):
-        if link.exists():
+        if exists(link):
             with trio.move_on_after(TIMEOUT_S, shield=True):
                 await _follow(conf)
             link.unlink()
@@ -61,7 +61,7 @@ async def _follow(conf: ServerConf) -> None:
 def _unlinked(conf: ServerConf) -> Path | None:
     """The file to which the server appends, unless it has the link."""
     link, _ = carried_files(conf)
-    return next((one for one in incremental_paths(conf)[-1:] if not (link.exists() and link.samefile(one))), None)
+    return next((one for one in incremental_paths(conf)[-1:] if not (exists(link) and link.samefile(one))), None)
 
 
 def _move_link(conf: ServerConf, newest: Path, count: Marker | None) -> None:

@@ -26,7 +26,7 @@ from typing import BinaryIO, Final, NamedTuple
 import trio
 
 from trio_sentinel.errors import StartupError
-from trio_sentinel.files import sync
+from trio_sentinel.files import is_file, sync
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve import control, control_files
@@ -86,7 +86,7 @@ async def cut_torn_tail(conf: ServerConf, log: Log, *, copies_master: bool) -> N
 def _scan_all(conf: ServerConf) -> list[Scan]:
     """A server that flushes exits after a short write, and Redis 6 always appends. Their holes are the disk's."""
     paths = log_paths(conf) if conf.appendonly else []
-    leaves_holes = not (conf.flushes or Path(conf.aof_file).is_file())
+    leaves_holes = not (conf.flushes or is_file(conf.aof_file))
     return [scan(path, trio.from_thread.check_cancelled, skips_holes=leaves_holes) for path in paths]
 
 

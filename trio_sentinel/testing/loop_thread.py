@@ -9,12 +9,10 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from types import TracebackType
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 
 import trio
 
-Arguments = TypeVarTuple("Arguments")
-Result = TypeVar("Result")
 NOT_BEGUN: Final = "the deployment runs only inside its with block"
 ENDED: Final = "the deployment has stopped"
 END_LIMIT_S: Final = 30.0
@@ -52,7 +50,9 @@ class LoopThread:
         """For tasks that live as long as the thread; only for functions that run in it."""
         return self._nursery.result()
 
-    def call(self, function: Callable[[*Arguments], Awaitable[Result]], *arguments: *Arguments) -> Result:
+    def call[*Arguments, Result](
+        self, function: Callable[[*Arguments], Awaitable[Result]], *arguments: *Arguments
+    ) -> Result:
         """Run an async function in the thread, and wait for its result. Raises what it raises."""
         if not self._nursery.done():
             raise RuntimeError(NOT_BEGUN)

@@ -37,7 +37,7 @@ def _version_of(program: tuple[str, ...]) -> int:
     """The version of Redis that this command starts; a high one for everything else."""
     try:
         told = subprocess.run([*program, "--version"], capture_output=True, text=True, check=False, timeout=10).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         told = ""
     found = re.search("Redis server v=([0-9]+)", told)
     return 99 if found is None else int(found[1])
@@ -173,5 +173,5 @@ class Server:
             async with await trio.open_unix_socket(self.entrance.path) as stream:
                 await stream.send_all(order)
                 return await stream.receive_some(65536)
-        except (OSError, trio.BrokenResourceError):
+        except OSError, trio.BrokenResourceError:
             return b""

@@ -10,7 +10,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 import trio
 from attrs import define, field, frozen
@@ -22,8 +22,7 @@ from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.running import Running
 
-T = TypeVar("T")
-Source: TypeAlias = Callable[[str], T | None]
+type Source[T] = Callable[[str], T | None]
 """Computes a value for a master, on the monitoring loop. Returns None if the master is not monitored."""
 
 MAX_AGE_S: Final = 1.0
@@ -131,7 +130,7 @@ class Reports:
                 return await self._call(partial(self._sentinel.journal.history, master, after=after, limit=limit))
         raise NoReport
 
-    async def _get(self, source: Source[T], names: Collection[str], max_age_s: float = MAX_AGE_S) -> dict[str, T]:
+    async def _get[T](self, source: Source[T], names: Collection[str], max_age_s: float = MAX_AGE_S) -> dict[str, T]:
         """The values of those masters that are still monitored. A value computed after the request is never stale."""
         now_s, cached, changed_at_s = time.monotonic(), self._cache.setdefault(source, {}), self._changed_at_s
 
@@ -153,13 +152,13 @@ class Reports:
                     raise NoReport
         return {name: value for name in names if (value := cached[name][1]) is not None}
 
-    async def _call(self, function: Callable[[], Awaitable[T]]) -> T:
+    async def _call[T](self, function: Callable[[], Awaitable[T]]) -> T:
         """Await `function` on the monitoring loop. `trio.from_thread.run` blocks, so a worker thread calls it."""
 
         def call() -> T:
             try:
                 return trio.from_thread.run(function, trio_token=self._token)
-            except (trio.RunFinishedError, trio.Cancelled):  # the other loop has ended
+            except trio.RunFinishedError, trio.Cancelled:  # the other loop has ended
                 raise NoReport from None
 
         return await trio.to_thread.run_sync(call, abandon_on_cancel=True)
@@ -170,7 +169,7 @@ class Reports:
         return Overview(status, it.process_figures(), dict.fromkeys(it.masters))
 
 
-async def _compute(source: Source[T], names: Sequence[str]) -> dict[str, tuple[float, T | None]]:
+async def _compute[T](source: Source[T], names: Sequence[str]) -> dict[str, tuple[float, T | None]]:
     """Cache entries for these masters. Runs on the monitoring loop, and pauses after each slice."""
     values, began_s = {}, time.thread_time()
     for name in names:

@@ -101,7 +101,7 @@ class Budget:
 
 class _Tls(TLSStream):
     """A connection with TLS that does not show its client's chain of certificates. anycorn asks for it although nothing
-    needs it, and Python 3.13.0 cannot answer where the client has none."""
+    needs it, and fails where the client has none."""
 
     @property
     def extra_attributes(self) -> Mapping[Any, Callable[[], Any]]:

@@ -8,14 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from functools import lru_cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec import inspect
 
 from trio_sentinel.wire import resp
-
-T = TypeVar("T")
 
 _NULL: Final = {2: resp.null_bulk(2), 3: resp.null_bulk(3)}
 _TRUTH: Final = {2: {True: b":1\r\n", False: b":0\r\n"}, 3: {True: b"#t\r\n", False: b"#f\r\n"}}
@@ -64,7 +62,7 @@ def _type_of(kind: Hashable) -> inspect.Type:
     return inspect.type_info(kind)
 
 
-def read(kind: type[T], reply: Any) -> T:
+def read[T](kind: type[T], reply: Any) -> T:
     """The document in a reply of either protocol, as client libraries give it. Raises msgspec.ValidationError."""
     shape: Any = kind
     try:

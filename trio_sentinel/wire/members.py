@@ -57,7 +57,7 @@ def in_message(payload: bytes) -> Members | None:
         return None
     try:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+    except msgspec.DecodeError, RecursionError, UnicodeDecodeError:
         return None
     members = Members(RunId(told.sender), decode(told.master), told.confirmations, ())
     fields = {name: tuple(filter(None, map(Address.read, getattr(told, name)))) for name in _LISTS}

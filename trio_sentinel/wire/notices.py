@@ -35,6 +35,6 @@ def in_message(payload: bytes) -> Notice | None:
         return None
     try:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+    except msgspec.DecodeError, RecursionError, UnicodeDecodeError:
         return None
     return Notice(RunId(told.sender), decode(told.master), told.config_epoch, told.length_ms)

@@ -61,14 +61,14 @@ def _parsed(text: bytes) -> Any:
 
     try:
         return json.loads(decode(text))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 
 def _checked(value: Any) -> StandingOrder | None:
     try:
         order = msgspec.convert(value, StandingOrder)
-    except (msgspec.ValidationError, UnicodeEncodeError):
+    except msgspec.ValidationError, UnicodeEncodeError:
         return None
     times = (order.given_at_ms, order.until_ms)
     origin = order.origin

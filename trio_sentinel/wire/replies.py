@@ -300,5 +300,5 @@ def _resp3_scalar(kind: int, text: bytes) -> bool | int | float | None:
         return None
     try:
         return _TRUTH[text] if kind == 0x23 else int(text[:100]) if kind == 0x28 else float(text[:100])  # #, (
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise ProtocolError("invalid reply type") from None

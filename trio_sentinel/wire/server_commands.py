@@ -236,7 +236,7 @@ def _role_change(renamed: Renamed | None, lines: tuple[tuple[str, ...], ...], *,
     """`lines` as a transaction, which takes effect above ``maxmemory`` too."""
     after, answers = ((("INFO",),), (Awaited.INFO,)) if with_info else ((), ())
     fallback = Fallback(commands(renamed, *lines, *after), (*_NOTHING * len(lines), *answers))
-    expected = (*_NOTHING * (1 + len(lines)), fallback, *answers)
+    expected: tuple[Expected, ...] = (*_NOTHING * (1 + len(lines)), fallback, *answers)
     return Order(commands(renamed, ("MULTI",), *lines, ("EXEC",), *after), expected)
 
 

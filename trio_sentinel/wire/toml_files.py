@@ -8,14 +8,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from types import UnionType
-from typing import Any, Final, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 from msgspec import Struct
 
 from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark
-
-S = TypeVar("S", bound=Struct)
 
 _TYPES: Final = {
     "str": "a string in quotes",
@@ -53,7 +51,7 @@ def parse_toml(content: bytes, *, example: str) -> dict[str, Any]:
     try:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        odd = odd_sign(_character_at(str(error), text))
+        odd = odd_sign(error.doc[error.pos : error.pos + 1].strip("\t\n"))
         hint = f"That character {odd}" if odd else f"Write lines like: {example}"
         raise Invalid(f"invalid TOML: {error}", hint) from None
     except RecursionError:
@@ -75,15 +73,7 @@ def _check_size(value: Any, depth_left: int) -> None:
             _check_size(inner, depth_left - 1)
 
 
-def _character_at(error: str, text: str) -> str:
-    """Before Python 3.14, the position of an error is only in its message."""
-    found = re.search(r"\(at line (\d+), column (\d+)\)$", error)
-    if found is None:
-        return ""
-    return text.replace("\r\n", "\n").split("\n")[int(found[1]) - 1][int(found[2]) - 1 :][:1].strip("\t")
-
-
-def as_struct(table: dict[str, Any], shape: type[S]) -> S:
+def as_struct[S: Struct](table: dict[str, Any], shape: type[S]) -> S:
     """Convert a parsed file. An unknown key is refused, because it is usually a typo. Raises Invalid."""
     _check(table, shape, "", shape)
     return msgspec.convert(table, shape)

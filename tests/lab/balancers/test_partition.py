@@ -61,7 +61,7 @@ def served_by(conn: Conn) -> str | None:
     """The address of the server behind a connection; None if the proxy has closed it."""
     try:
         return str(conn.ask("CLIENT", "INFO")).partition(" laddr=")[2].partition(":")[0] or None
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return None
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -23,8 +23,6 @@ from tests.lab.harness.waiting import LIMIT_SECONDS, NotYet, check, wait_until
 
 LOG_TAIL_LINES = 80
 
-T = TypeVar("T")
-C = TypeVar("C", bound=Child)
 
 __all__ = [
     "LIMIT_SECONDS",
@@ -168,7 +166,7 @@ class Lab:
             Node(directory.name, what, command, port=port, directory=directory, lines=lines, logfile=False)
         )
 
-    def _spawn(self, child: C) -> C:
+    def _spawn[C: Child](self, child: C) -> C:
         child.environment |= self.environment
         self.children.append(child)
         child.spawn()
@@ -176,7 +174,7 @@ class Lab:
 
     # -- waiting
 
-    def wait_until(self, condition: Callable[[], T | None], what: str, **how: Any) -> T:
+    def wait_until[T](self, condition: Callable[[], T | None], what: str, **how: Any) -> T:
         """`waiting.wait_until`, with the state of everybody in the failure message."""
         return wait_until(condition, what, describe=self.describe, **how)
 

@@ -78,7 +78,7 @@ class Child:
         """How long its main thread has waited for a processor so far; 0 where the system does not tell."""
         try:
             return int(Path(f"/proc/{self.pid}/schedstat").read_text().split()[1]) / 1e9
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return 0.0
 
     def send_signal(self, number: int) -> None:

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from tests.lab.harness.processes import NO_ANSWER
 
 LIMIT_SECONDS = 60.0
-
-T = TypeVar("T")
 
 
 class Wrong(AssertionError):
@@ -27,7 +24,7 @@ def check(holds: object, seen: object) -> None:
         raise NotYet(str(seen))
 
 
-def wait_until(
+def wait_until[T](
     condition: Callable[[], T | None],
     what: str,
     *,

@@ -65,7 +65,7 @@ class Visitor:
             self._reader.feed(data)
             while data and (argv := self._reader.next(False)) is not None:
                 self._queue.append(self._answer(argv))
-        except (OSError, ProtocolError):
+        except OSError, ProtocolError:
             return False
         return bool(data) and self.send()
 

@@ -143,7 +143,7 @@ class PingIntervals:
                 if line.endswith('"PING"'):
                     stamp, rest = line.split(" ", 1)
                     self.heard.setdefault(rest, []).append(float(stamp))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
         finally:
             conn.close()

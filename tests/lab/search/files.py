@@ -8,7 +8,6 @@ import tempfile
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 from tests.lab.harness.connection import Conn
 from tests.lab.harness.generated import Generated, Host
@@ -18,7 +17,6 @@ from tests.lab.search.oracle import Dataset, read_dataset
 from tests.lab.search.schedule import Day
 from trio_sentinel.serve import torn_tail
 
-T = TypeVar("T")
 OPTIONS = {"redis-8": ("--vset-force-single-threaded-execution", "yes")}
 """What ``serve`` sets too, because the server would crash on some files."""
 
@@ -54,7 +52,7 @@ def _ping(conn: Conn) -> bool:
     return conn.ask("PING") == "PONG"
 
 
-def _ask(site: Generated, talk: Callable[[Conn], T]) -> T:
+def _ask[T](site: Generated, talk: Callable[[Conn], T]) -> T:
     with site.outside.inside():
         conn = Conn(SERVER_PORT, timeout_s=30)
     with closing(conn):

@@ -137,7 +137,7 @@ def _outcome(process: subprocess.Popen[bytes], day: Day, folder: Path) -> Outcom
     try:
         process.wait(ROUND_LIMIT_S * (1 + len(day.rounds)))
         return msgspec.json.decode((folder / "outcome.json").read_bytes(), type=Outcome)
-    except (subprocess.TimeoutExpired, FileNotFoundError):
+    except subprocess.TimeoutExpired, FileNotFoundError:
         process.kill()
         errors = (folder / "errors.txt").read_text()[-1500:]
         return Outcome(day=day, findings=[Finding("search-failed", errors or "the day did not end")])

@@ -68,7 +68,10 @@ class User:
     def prepare(self, hosts: list[Container]) -> None:
         """What the guide takes for granted: a checkout, Python and redis-cli on the workstation."""
         self.check_out(self.earlier)
-        self.workstation.check(f"apt-get install -y python3-venv redis-tools; echo cd /root/trio-sentinel > {SESSION}")
+        self.workstation.check(f"apt-get install -y redis-tools; echo cd /root/trio-sentinel > {SESSION}")
+        (self.workstation.root / "usr/local/bin/python3").symlink_to("python3.15")
+        for host in hosts if self.earlier else ():
+            host.check("apt-get install -y python3-venv")
         for host in hosts if self.flavour is Flavour.VALKEY9 else ():  # in place of a package
             shutil.copytree(VALKEY, host.root / "opt/valkey", symlinks=True)
             (host.root / "usr/local/bin/valkey-server").symlink_to("/opt/valkey/bin/valkey-server")

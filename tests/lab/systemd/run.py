@@ -76,7 +76,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def prepare(options: argparse.Namespace) -> str | None:
     missing = image.missing(options.servers) or (None if own_cgroup() else "This needs cgroup v2")
     if missing is None:
-        image.build(options.servers)
+        image.build(options.servers, options.upgrade_from)
     return missing
 
 

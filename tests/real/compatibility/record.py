@@ -10,6 +10,7 @@ import inspect
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NewType
 
 MODULES = tuple(
     """
@@ -21,9 +22,11 @@ MODULES = tuple(
 
 def arguments(value) -> str:
     """The arguments of something that can be called, as far as Python knows them."""
+    if isinstance(value, NewType):
+        return ""  # the records were made by a Python that knew none
     try:
         found = inspect.signature(value).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return ""
     words = []
     for one in found:

@@ -120,7 +120,7 @@ def test_coredis_on_trio(lab: Lab, sentinels: list[Sentinel], servers: Sequence[
                     async with client.primary_for(MASTER) as primary:
                         await primary.set("story", "goes on")
                         return
-                except (coredis.exceptions.RedisError, OSError, ExceptionGroup):
+                except coredis.exceptions.RedisError, OSError, ExceptionGroup:
                     await trio.sleep(0.1)
 
     async def story() -> None:

@@ -83,7 +83,7 @@ class Listener:
             while True:
                 _, _, channel, text = self._conn.read()
                 self.heard.append((time.monotonic(), channel, text))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
 
     def times(self, channel: str, begins: str = "", since: float = 0.0) -> list[float]:

@@ -214,7 +214,7 @@ def config(data: bytes) -> None:
     """sentinel.conf: a refusal, or a configuration that a rewrite keeps, and that a second rewrite leaves alone."""
     try:
         loaded = _load(data)
-    except (ConfigError, StartupError):
+    except ConfigError, StartupError:
         return
     snapshot = replace(loaded.snapshot, my_id=loaded.snapshot.my_id or ID)
     written = rewrite_configuration(data, loaded, snapshot)
@@ -369,7 +369,7 @@ def user_rules(data: bytes) -> None:
     """Rules of users: applied or refused with a reason; what is printed makes the same user again, in either file."""
     try:
         words = merged(conf_lexer.split_line(data))
-    except (conf_lexer.Unbalanced, Unmatched):
+    except conf_lexer.Unbalanced, Unmatched:
         return
     fresh = Selector()
     try:

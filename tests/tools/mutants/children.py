@@ -12,11 +12,10 @@ import traceback
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from attrs import frozen
 
-Work = TypeVar("Work")
 Say: TypeAlias = Callable[[Any], None]
 """Called by a child with what it found out. It is kept even when the child is killed a moment later."""
 
@@ -35,7 +34,9 @@ class End:
     cpu_s: float
 
 
-def in_children(action: Callable[[Work, Say], None], tasks: Iterable[Work], jobs: int) -> Iterator[tuple[Work, End]]:
+def in_children[Work](
+    action: Callable[[Work, Say], None], tasks: Iterable[Work], jobs: int
+) -> Iterator[tuple[Work, End]]:
     """Carries out `action` for each of the `tasks`, `jobs` at a time, each in a child; yields them as they end."""
     running: dict[int, tuple[Work, Path]] = {}
     rest = iter(tasks)
@@ -60,7 +61,7 @@ def limit(cpu_s: float, wall_s: float = WALL_S) -> None:
     signal.setitimer(signal.ITIMER_REAL, max(wall_s, 4 * cpu_s) if cpu_s else 0)
 
 
-def _started(action: Callable[[Work, Say], None], work: Work, file: Path) -> int:
+def _started[Work](action: Callable[[Work, Say], None], work: Work, file: Path) -> int:
     sys.stdout.flush()
     sys.stderr.flush()
     pid = os.fork()
@@ -89,7 +90,7 @@ def _started(action: Callable[[Work, Say], None], work: Work, file: Path) -> int
         os._exit(status)
 
 
-def _ended(running: dict[int, tuple[Work, Path]]) -> tuple[Work, End]:
+def _ended[Work](running: dict[int, tuple[Work, Path]]) -> tuple[Work, End]:
     while True:
         pid, status, used = os.wait3(0)
         if pid in running:

@@ -21,6 +21,9 @@ from tests.tools.mutants.reach import Mentions, Reach
 from tests.tools.mutants.report import Result, diff, table
 from tests.tools.mutants.trial import Functions, Imported, Plan, needs_import
 
+# The only other threads are those of the test runner, and a child takes none of their locks.
+pytestmark = pytest.mark.filterwarnings("ignore:This process .* is multi-threaded:DeprecationWarning")
+
 SOURCE = """
 from functools import lru_cache
 

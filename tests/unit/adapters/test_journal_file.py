@@ -38,7 +38,7 @@ def journal_at(path: Path, **settings: Any) -> JournalFile:
 
 @pytest.fixture
 def path(tmp_path: Path) -> Iterator[Path]:
-    """Where the journal is. All are closed after the test: Python 3.13 warns of those that are not."""
+    """Where the journal is. All are closed after the test: Python warns of those that are not."""
     yield tmp_path / "sentinel.conf.journal"
     while MADE:
         MADE.pop().close()

@@ -133,10 +133,12 @@ def test_ciphers(files: dict[str, str]) -> None:
     assert refused(configured(files, tls_ciphers="NOSUCH")) == ("Failed to configure ciphers: NOSUCH", FAILED)
 
 
-def test_a_directive_without_effect_here_is_a_warning(files: dict[str, str]) -> None:
+def test_ciphersuites_are_set(files: dict[str, str]) -> None:
     contexts = make_contexts(configured(files, tls_ciphersuites="TLS_AES_128_GCM_SHA256"))
-    assert contexts is not None
-    assert bool(contexts.warnings) is not hasattr(ssl.SSLContext, "set_ciphersuites")
+    assert contexts is not None and not contexts.warnings
+    suites = [one["name"] for one in contexts.server.get_ciphers() if one["protocol"] == "TLSv1.3"]
+    assert suites == ["TLS_AES_128_GCM_SHA256"]
+    assert refused(configured(files, tls_ciphersuites="NOSUCH")) == ("Failed to configure ciphersuites: NOSUCH", FAILED)
 
 
 @pytest.mark.parametrize(
@@ -234,7 +236,7 @@ def test_a_sentinel_that_runs_takes_no_certificate_that_is_not_valid_now(
         issued.cert_chain_pems[0].write_to_path(names[f"{place}_cert_file"])
         contexts = make_contexts(directives)
         assert contexts is not None
-        assert [warning.rpartition(": ")[2] for warning in contexts.warnings] == ([problem] if problem else [])
+        assert [problem in warning for warning in contexts.warnings] == ([True] if problem else [])
         if problem is None:
             renew_contexts(directives)
         else:

@@ -166,7 +166,7 @@ def test_all_three_read_any_values_alike(command: OperatorCommand, data: st.Data
     def read_by(read: Callable[[], Any]) -> object:
         try:
             found = read()
-        except (CommandRefused, SystemExit):
+        except CommandRefused, SystemExit:
             return None
         return {one.name: found[one.name] for one in command.arguments}
 

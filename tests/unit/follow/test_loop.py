@@ -22,9 +22,6 @@ AT_EXIT = """
 import atexit, sys
 from trio_sentinel import follow_master
 
-# Python 3.12 starts no thread at exit.
-keeps_the_thread = follow_master(sys.argv[1].replace("localhost", "127.0.0.1")).start()
-
 @atexit.register
 def ask():
     with follow_master(sys.argv[1]) as master:

@@ -206,7 +206,7 @@ def test_a_flag_may_come_from_the_environment(flag):
 
 async def test_a_configuration_takes_subclasses_pairs_and_empty_values(tmp_path):
     class OwnJournal(api.Journal, frozen=True, kw_only=True):
-        parent: "OwnJournal | None" = None
+        parent: OwnJournal | None = None
 
     class OwnConfig(api.SentinelConfig):
         def __init__(self):

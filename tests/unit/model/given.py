@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TypeVar
 
 from attrs import Factory, define, field
 from msgspec.structs import replace
@@ -54,8 +53,6 @@ START_MS = 1_000_000
 MAX_INPUTS_AT_ONCE = 2000
 LOOK = i.SetAsked(0, NAME, ())
 """An input that changes nothing but makes the rules of the master run; its answer is not recorded."""
-
-T = TypeVar("T")
 
 
 def hello_of(run_id: RunId, at: Address, name: str, master: Address, epoch: Epoch, config_epoch: Epoch) -> Hello:
@@ -140,17 +137,17 @@ class Heard:
     events: list[e.Event] = Factory(list)
     effects: list[fx.Effect] = Factory(list)
 
-    def all(self, kind: type[T]) -> list[T]:
+    def all[T](self, kind: type[T]) -> list[T]:
         """Every event or effect of a kind, in order."""
         return [x for x in (*self.events, *self.effects) if isinstance(x, kind)]
 
-    def one(self, kind: type[T]) -> T:
+    def one[T](self, kind: type[T]) -> T:
         """The only event or effect of a kind."""
         found = self.all(kind)
         assert len(found) == 1, f"{len(found)} of {kind.__name__}: {found}"
         return found[0]
 
-    def has(self, kind: type[T]) -> bool:
+    def has[T](self, kind: type[T]) -> bool:
         """Whether there is an event or effect of a kind."""
         return bool(self.all(kind))
 

@@ -259,7 +259,7 @@ def test_a_rotation_must_be_finished_before_the_next(init) -> None:
 
 
 def verifies(client: dict[str, str], server: dict[str, str], name: str = "10.0.0.2") -> bool:
-    """A handshake with the checks that Python 3.13 makes by default."""
+    """A handshake with the checks that Python makes by default."""
     Path("pair.pem").write_text(server["tls/host.crt"] + server["tls/host.key"])
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     serving.load_cert_chain("pair.pem")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 import time
@@ -22,6 +23,7 @@ from tests.unit.serve.records import (
     was_stop_noted,
 )
 from tests.unit.serve.test_saved import COMPRESSED, HISTORY, OFFSET, REST
+from trio_sentinel import files
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address
@@ -372,3 +374,12 @@ def test_a_conversion_that_fails_frees_its_space(conf: ServerConf, tmp_path: Pat
     with pytest.raises(StartupError):
         prepare(conf)
     assert [*tmp_path.iterdir()] == [Path(conf.dump)]
+
+
+def test_a_file_that_the_disk_cannot_read_is_not_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert files.exists(tmp_path) and not files.is_file(tmp_path) and not files.exists(tmp_path / "dump.rdb")
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
+        for check in (files.exists, files.is_file):
+            with pytest.raises(OSError, match="Input/output error"):
+                check(tmp_path / "dump.rdb")

@@ -179,7 +179,7 @@ def who() -> str:
     """The person and the machine, as the name of a client: without spaces."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # a container has users without a name
+    except KeyError, OSError:  # a container has users without a name
         user = str(os.getuid())
     return re.sub(r"[^!-~]", "_", f"{user}@{socket.gethostname()}")
 

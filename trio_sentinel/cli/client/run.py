@@ -53,7 +53,7 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
     """Run a block in which a sentinel executes a request. If that is interrupted, `hint` says what holds."""
     try:
         yield
-    except (trio.Cancelled, KeyboardInterrupt):
+    except trio.Cancelled, KeyboardInterrupt:
         with suppress(OSError):  # the terminal may be gone
             print_error(hint)
         raise

@@ -68,5 +68,5 @@ def _runs_under_serve(process_id: int) -> bool:
     try:
         parent = Path(f"/proc/{process_id}/stat").read_bytes().rpartition(b")")[2].split()[1].decode()
         return b"serve" in Path(f"/proc/{parent}/cmdline").read_bytes().split(b"\0")
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return False

@@ -42,7 +42,7 @@ async def run(target: Target, source: Source, request: Request, warnings: list[s
             say(describe(facts))
             if state_of(facts) is State.CUTOVER_INTERRUPTED:
                 warnings.append("If that fence is from a cutover to another deployment, --abort would lift it as well")
-    except* (trio.Cancelled, KeyboardInterrupt):  # a group, if several servers were being queried
+    except* trio.Cancelled, KeyboardInterrupt:  # a group, if several servers were being queried
         alert("Interrupted.")
         with trio.CancelScope(shield=True), suppress(NoAnswer, Unusable):
             alert(describe(await _fetch(target, source)))

@@ -74,7 +74,7 @@ def _connection_class(library: ModuleType) -> type[Any]:
                 return await run()
             except library.ResponseError:
                 raise
-            except (library.DataError, library.WatchError):  # it was not sent, or not run
+            except library.DataError, library.WatchError:  # it was not sent, or not run
                 if write.awaits_position and self.is_connected:
                     await self._read_position(write)
                 raise
@@ -210,7 +210,7 @@ def _client_class(library: ModuleType) -> type[Any]:
         ) -> Any:
             try:
                 return await connection.confirmed(run, parts, watching=watching)
-            except (OutcomeUnknown, WriteRefused):
+            except OutcomeUnknown, WriteRefused:
                 if (
                     not connection.is_connected
                 ):  # or it would connect to send UNWATCH, and that error would hide this one

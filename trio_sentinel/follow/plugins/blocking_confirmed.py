@@ -77,7 +77,7 @@ def _connection_class(library: ModuleType) -> type[Any]:
                 return run()
             except library.ResponseError:
                 raise
-            except (library.DataError, library.WatchError):  # it was not sent, or not run
+            except library.DataError, library.WatchError:  # it was not sent, or not run
                 if write.awaits_position and self._sock is not None:
                     self._read_position(write)
                 raise
@@ -211,7 +211,7 @@ def _client_class(library: ModuleType) -> type[Any]:
         def _confirmed(self, connection: Any, run: Callable[[], Any], parts: int = 1, *, watching: bool = False) -> Any:
             try:
                 return connection.confirmed(run, parts, watching=watching)
-            except (OutcomeUnknown, WriteRefused):
+            except OutcomeUnknown, WriteRefused:
                 if connection._sock is None:  # or it would connect to send UNWATCH, and that error would hide this one
                     self.watching = False
                 raise

@@ -74,7 +74,7 @@ class ConfirmingConnection(FollowingConnection):
         self._write, self._info, self._is_sent, self._is_in_transaction = write, None, False, False
         try:
             return await run()
-        except (ResponseError, DataError, WatchError):  # the last two: it was not sent, or not run
+        except ResponseError, DataError, WatchError:  # the last two: it was not sent, or not run
             raise
         except Exception as error:
             write.check_not_refused()

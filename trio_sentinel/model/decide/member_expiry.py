@@ -25,7 +25,7 @@ A member that comes back after all is found again, by its hello or in the INFO o
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from trio_sentinel.model.events import Event, PeerForgotten, ReplicaForgotten
 from trio_sentinel.model.majorities import is_majority
@@ -55,10 +55,7 @@ LOOK_MS: Final = 60_000
 """How often to retry, and how long after one sentinel the next one may be forgotten."""
 
 
-Key = TypeVar("Key", Address, RunId)
-
-
-class Departure(NamedTuple, Generic[Key]):
+class Departure[Key: (Address, RunId)](NamedTuple):
     """A member that is gone, and its replacement."""
 
     key: Key
@@ -67,7 +64,7 @@ class Departure(NamedTuple, Generic[Key]):
     """When it may be forgotten."""
 
 
-class _Place(NamedTuple, Generic[Key]):
+class _Place[Key: (Address, RunId)](NamedTuple):
     """When a member joined. For those that are gone: when they were last heard, since when they are gone, and how long
     they are kept with and without a successor."""
 
@@ -281,7 +278,9 @@ def _full_size(master: Master) -> int:
     return max(3, 2 * master.settings.quorum - 1)
 
 
-def _departures(gone: Sequence[_Place[Key]], here: Sequence[_Place[Key]], full_size: int) -> list[Departure[Key]]:
+def _departures[Key: (Address, RunId)](
+    gone: Sequence[_Place[Key]], here: Sequence[_Place[Key]], full_size: int
+) -> list[Departure[Key]]:
     """Who took whose place. Those that fell silent first get the first that came."""
     surplus = len(gone) + len(here) - full_size
     new = sorted((one for one in here if one.came_at_ms is not None), key=lambda one: one.came_at_ms or 0)
@@ -297,7 +296,7 @@ def _departures(gone: Sequence[_Place[Key]], here: Sequence[_Place[Key]], full_s
     return found
 
 
-def _came_for(came_at_ms: Millis, old: _Place[Key], *, is_surplus: bool) -> bool:
+def _came_for[Key: (Address, RunId)](came_at_ms: Millis, old: _Place[Key], *, is_surplus: bool) -> bool:
     if came_at_ms >= old.heard_at_ms:
         return True
     is_younger = old.came_at_ms is None or came_at_ms - old.came_at_ms >= ACQUAINTED_MS

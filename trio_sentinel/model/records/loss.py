@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Final, Literal, NamedTuple, TypeAlias
 
 from msgspec import Struct
 
@@ -24,7 +24,6 @@ _AFTER_AMOUNT: Final[dict[Confirmed, str]] = {
     "at-risk": ". The last second may be missing",
     "unknown": "",
 }
-_Moment = TypeVar("_Moment")
 
 
 def written_in(ledger: Ledger, epoch: Epoch, *, is_durable: bool) -> str:
@@ -34,7 +33,7 @@ def written_in(ledger: Ledger, epoch: Epoch, *, is_durable: bool) -> str:
     return ledger.entries[-1].replid if is_recorded else f"{UNKNOWN_PREFIX}{epoch}"
 
 
-def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Moment], str]) -> str:
+def written[Moment](since: Moment | None, until: Moment | None, shown: Callable[[Moment], str]) -> str:
     """When the lost writes were accepted, such as "after 12:00:05"; empty if neither bound is known."""
     if since is None:
         return "" if until is None else f"before {shown(until)}"

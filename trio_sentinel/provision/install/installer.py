@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters.state_dir import OPERATOR, STATE
 from trio_sentinel.client.connection import NoAnswer
+from trio_sentinel.files import exists
 from trio_sentinel.model.reasons.reason import size
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
@@ -50,7 +51,7 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
         _refuse_existing_sentinel(found)
         refuse_mismatch(plan, found)
     record, live = found or Installed(), Live.of(folder, plan.host)
-    wanted = [one for one in plan.services if one.kind != "haproxy" or Path(manifest.HAPROXY_PROGRAM).exists()]
+    wanted = [one for one in plan.services if one.kind != "haproxy" or exists(manifest.HAPROXY_PROGRAM)]
     program = servers.find_program(server) if any(one.kind == "server" for one in wanted) else ""
     system.create_accounts()
     settings = {one.master: await try_server(program, folder, plan, one.master, live) for one in wanted if one.master}
@@ -213,7 +214,7 @@ def refuse_mismatch(plan: Manifest, record: Installed | None) -> None:
 
 def _refuse_existing_sentinel(record: Installed | None) -> None:
     for path in () if record else (Path(ETC, SENTINEL_CONF), Path(SENTINEL_STATE, STATE)):
-        if path.exists():
+        if exists(path):
             raise Refused(
                 f"This host already has a sentinel that install.sh did not install: {path}. "
                 "Nothing was changed. init sets up new deployments; it does not convert existing ones"
@@ -265,7 +266,7 @@ async def with_known_masters(conf: str, live: Live) -> str:
     """A sentinel takes a changed address in ``sentinel monitor`` as a command, so each master keeps the one that it had
     on this host. For a new master, the running sentinels know better than the inventory."""
     merged_last = Path(SENTINEL_STATE, OPERATOR)
-    known = monitored(merged_last.read_text(errors="replace")) if merged_last.exists() else {}
+    known = monitored(merged_last.read_text(errors="replace")) if exists(merged_last) else {}
     if monitored(conf).keys() - known.keys():
         known = await live.current_masters() | known
     return with_masters(conf, known)

@@ -159,7 +159,7 @@ class Live:
         """Whether this host's server is a master whose switchover is refused for a difference from its replica."""
         try:
             plan = documents.read(SwitchoverReport, await self._switch_over(server, "PLAN"))
-        except (NoAnswer, msgspec.ValidationError):
+        except NoAnswer, msgspec.ValidationError:
             return False
         is_here = plan.old_address == str(Address(self.host, server.ports[0]))
         return is_here and any(one.code == Code.UNSAFE_REPLICA.code for one in plan.reasons)

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from trio_sentinel.files import exists
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Refused
@@ -65,7 +66,7 @@ class Installed(Struct, kw_only=True):
         if self.previous is None and self.services and not is_broken:
             self.previous = Previous(
                 serial=self.serial,
-                files={path: _copy(Path(path)) for path in self.files if Path(path).exists()},
+                files={path: _copy(Path(path)) for path in self.files if exists(path)},
                 links={path: str(Path(path).readlink()) for path in LINKS if Path(path).is_symlink()},
                 services=dict(self.services),
             )
@@ -86,7 +87,7 @@ class Installed(Struct, kw_only=True):
 
     def replace_files(self, files: dict[str, Copy], links: dict[str, str]) -> None:
         """Install these, and remove the files that are not among them."""
-        changed = {path: file for path, file in files.items() if not Path(path).exists() or _copy(Path(path)) != file}
+        changed = {path: file for path, file in files.items() if not exists(path) or _copy(Path(path)) != file}
         self.files = list(dict.fromkeys((*self.files, *files)))  # so that no file of an interrupted run is left behind
         self.save()
         for path, file in changed.items():

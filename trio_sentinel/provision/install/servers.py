@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
+from trio_sentinel.files import exists
 from trio_sentinel.model.records.title import DEFAULT_TITLE, TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.values import Address
@@ -51,12 +52,12 @@ def write_working_conf(master: str) -> None:
     """Copy the installed configuration for the server's next start. What the sentinels have set is kept."""
     account = pwd.getpwnam(manifest.SERVER_ACCOUNT)
     path = Path(manifest.working_conf(master))
-    if not path.parent.exists():
+    if not exists(path.parent):
         path.parent.parent.mkdir(exist_ok=True)
         path.parent.mkdir(mode=0o700)
         os.chown(path.parent, account.pw_uid, account.pw_gid)
     generated = Path(manifest.ETC, manifest.server_conf(master)).read_bytes()
-    content = merged_conf(generated, path.read_bytes() if path.exists() else b"")
+    content = merged_conf(generated, path.read_bytes() if exists(path) else b"")
     write_file(path, content, mode=0o600, owner=(account.pw_uid, account.pw_gid))
 
 

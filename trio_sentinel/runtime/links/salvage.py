@@ -18,7 +18,7 @@ import re
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import trio
 from attrs import Factory, define, field
@@ -56,7 +56,6 @@ _DATABASE: Final = re.compile(rb"\r\ndb([0-9]{1,9}):keys=([0-9]{1,19})")
 _DATASET: Final = re.compile(rb"\r\nused_memory_dataset:([0-9]{1,19})")
 _NEW_REPLID: Final = re.compile(rb"\+FULLRESYNC (\w+)")
 _SNAPSHOT: Final = re.compile(rb"\$([0-9]{1,18})")
-T = TypeVar("T")
 
 
 class SalvageDraft(Protocol):
@@ -310,7 +309,7 @@ class Salvaging:
             count = so_far
         return count
 
-    async def _in_thread(self, work: Callable[..., T], *args: object) -> T:
+    async def _in_thread[T](self, work: Callable[..., T], *args: object) -> T:
         return await trio.to_thread.run_sync(work, *args, abandon_on_cancel=True, limiter=self.threads)
 
     # ------------------------------------------------------------ the demotion
@@ -418,7 +417,7 @@ async def _line(server: Conversation, unread: bytearray) -> bytes:
         await trio.lowlevel.checkpoint()
 
 
-async def _retried(step: Callable[[], Awaitable[T]]) -> T:
+async def _retried[T](step: Callable[[], Awaitable[T]]) -> T:
     for _ in range(ATTEMPTS - 1):
         with suppress(ConversationError):
             return await step()

@@ -21,7 +21,7 @@ from typing import Final
 
 from attrs import evolve
 
-from trio_sentinel.files import sync
+from trio_sentinel.files import exists, sync
 from trio_sentinel.serve import data_files
 from trio_sentinel.serve.data_files import SIGNAL_FILE, path_of
 from trio_sentinel.serve.server_conf import ServerConf
@@ -91,7 +91,7 @@ def install(conf: ServerConf) -> Path | None:
             data_files.move_aside(conf, _previous(conf), aside)
         data_files.forget_stop(conf)
         _rename(Path(new.dump), conf.dump)
-    if Path(new.aof_file).exists():
+    if exists(new.aof_file):
         _rename(Path(new.aof_file), conf.aof_file)
     _rename(_record(conf), path_of(conf, SIGNAL_FILE))
     return aside
@@ -120,7 +120,7 @@ def _undo_upgrade(new: ServerConf) -> None:
 
 
 def _previous(conf: ServerConf) -> list[Path]:
-    return [path for path in (Path(conf.dump), *data_files.aof_files(conf)) if path.exists()]
+    return [path for path in (Path(conf.dump), *data_files.aof_files(conf)) if exists(path)]
 
 
 def _record(conf: ServerConf) -> Path:

@@ -35,7 +35,9 @@ def info_text(server: FakeServer) -> bytes:
         *(["# Memory", *limits["Memory"], ""] if limits else []),
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
-        *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
+        *map(
+            "{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or (), strict=False
+        ),
         *([] if reading.loading_left_ms is None else [f"loading_eta_seconds:{reading.loading_left_ms // 1000}"]),
         f"rdb_saves:{int(server.has_dumped)}",
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",

@@ -5,11 +5,9 @@ from __future__ import annotations
 import enum
 import functools
 from collections.abc import Callable, Iterable
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from trio_sentinel.model.values import Address
-
-Method = TypeVar("Method", bound=Callable[..., Any])
 
 
 class Server(Protocol):
@@ -93,7 +91,7 @@ class Change(enum.Enum):
     RESTORE = "a restore from backup"
 
 
-def metered(change: Change) -> Callable[[Method], Method]:
+def metered[Method: Callable[..., Any]](change: Change) -> Callable[[Method], Method]:
     """Marks a method of a server: the meter, if there is one, looks at the deployment before and after each call."""
 
     def decorate(method: Method) -> Method:

@@ -6,11 +6,9 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from attrs import Factory, define
-
-T = TypeVar("T")
 
 SHARED_ID = "two processes have had the same id"
 REMOVED = "an operator has removed the master"
@@ -71,7 +69,7 @@ def require(fact: bool, number: int | str, what: str) -> None:
     judgements.on_broken(Broken(number, what))
 
 
-def required(value: T | None, number: int | str, what: str) -> T:
+def required[T](value: T | None, number: int | str, what: str) -> T:
     """Return `value`. Raise Broken if it is None."""
     if value is None:
         fail(number, what)

@@ -15,10 +15,6 @@ from multiprocessing import resource_tracker
 from multiprocessing.pool import AsyncResult, Pool
 from multiprocessing.process import BaseProcess
 from types import ModuleType
-from typing import TypeVar
-
-Work = TypeVar("Work")
-Result = TypeVar("Result")
 
 AHEAD = 4
 """How many tasks wait for each process. The queue must have a limit, because there may be no last task."""
@@ -26,7 +22,7 @@ LOOK_S = 1.0
 """How often the parent checks that the processes are alive."""
 
 
-def in_parallel(
+def in_parallel[Work, Result](
     function: Callable[[Work], Result], tasks: Iterable[Work], jobs: int, *, seconds: float | None = None
 ) -> Iterator[Result]:
     """``map(function, tasks)`` in `jobs` processes, or fewer when there are fewer tasks. One job needs no other
@@ -66,7 +62,7 @@ def _interrupts_left_to_parent() -> Iterator[None]:
 
 
 @contextmanager
-def _started_apart(function: Callable[[Work], Result]) -> Iterator[None]:
+def _started_apart[Work, Result](function: Callable[[Work], Result]) -> Iterator[None]:
     """Hide the user's main module from new processes, unless `function` is defined there. They would import it, and a
     script without ``if __name__ == "__main__"`` would start itself again. A script from stdin has no file to import."""
     main = sys.modules["__main__"]
@@ -78,7 +74,7 @@ def _started_apart(function: Callable[[Work], Result]) -> Iterator[None]:
         sys.modules["__main__"] = main
 
 
-def _in_order(
+def _in_order[Work, Result](
     pool: Pool,
     function: Callable[[Work], Result],
     tasks: Iterator[Work],
@@ -97,7 +93,7 @@ class _TimeOver(Exception):
     """The result that is awaited comes too late."""
 
 
-def _awaited(result: AsyncResult[Result], workers: set[BaseProcess], until_s: float) -> Result:
+def _awaited[Result](result: AsyncResult[Result], workers: set[BaseProcess], until_s: float) -> Result:
     while True:
         left_s = until_s - time.monotonic()
         try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from posixpath import commonprefix
 from typing import Final
 
 from trio_sentinel.wire.acl.file import Users, shown_rule
@@ -32,8 +31,14 @@ def _different(old: User, new: User, known: Collection[str]) -> Iterator[tuple[s
     """The facts that differ: name, new value and old value. Passwords are told apart by the `known` hashes."""
     for (fact, was), now in zip(_facts(old, old.hashes).items(), _facts(new, known).values(), strict=True):
         if was != now:
-            same = commonprefix((was, now)).rfind(" ") + 1 if max(len(was), len(now)) > MAX_VALUE else 0
+            same = _common_words(was, now) if max(len(was), len(now)) > MAX_VALUE else 0
             yield fact, _shown(now, same), _shown(was, same)
+
+
+def _common_words(was: str, now: str) -> int:
+    """The length of the whole words that both begin with."""
+    differences = (at for at, (one, other) in enumerate(zip(was, now, strict=False)) if one != other)
+    return was.rfind(" ", 0, next(differences, min(len(was), len(now)))) + 1
 
 
 def _facts(user: User, known: Collection[str]) -> dict[str, str]:

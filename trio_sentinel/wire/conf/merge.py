@@ -13,7 +13,6 @@ and was changed by commands and by what the sentinel learnt. docs/run.md states 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -23,9 +22,6 @@ from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.conf.load import Configuration
 from trio_sentinel.wire.conf.rewrite import users_by_name
-
-T = TypeVar("T")
-A = TypeVar("A", Directives, GlobalSettings, MasterSettings)
 
 
 def merge(before: Configuration, now: Configuration, state: Configuration) -> Configuration:
@@ -37,13 +33,13 @@ def merge(before: Configuration, now: Configuration, state: Configuration) -> Co
     )
 
 
-def _fields(before: A, now: A, state: A) -> A:
+def _fields[A: (Directives, GlobalSettings, MasterSettings)](before: A, now: A, state: A) -> A:
     """`state` with each attribute that differs between `before` and `now`."""
     names = now.__struct_fields__
     return replace(state, **{name: getattr(now, name) for name in names if getattr(now, name) != getattr(before, name)})
 
 
-def _items(
+def _items[T](
     before: Mapping[str, T], now: Mapping[str, T], state: Mapping[str, T], both: Callable[[T | None, T, T], T]
 ) -> tuple[T, ...]:
     """The items by name, in the order that the operator chose; `both` merges one that is in the file and in the state.

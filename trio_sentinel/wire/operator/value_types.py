@@ -161,7 +161,7 @@ class Timeout(Count):
     def from_cli(self, text: str) -> Millis:
         try:
             return length_ms(text) or round(float(text) * 1000)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise refuse("expected a number of seconds, or a duration such as 2m") from None
 
     def check(self, value: Millis) -> Millis:

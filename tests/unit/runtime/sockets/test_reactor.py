@@ -557,6 +557,7 @@ async def test_an_attempt_may_be_reported_as_ready_after_its_end_was_found() -> 
     async with open_reactor() as reactor:
         server, calls = LocalServer(reactor), Calls()
         tls = ssl.create_default_context()
+        tls.check_hostname = False
         attempt = reactor.dial(server.address, calls.made, on_failed=calls.failures.append, tls=tls)
         attempt.read_now()
         attempt.on_ready(WRITE)

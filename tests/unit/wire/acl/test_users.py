@@ -337,7 +337,7 @@ def test_the_short_cut_agrees_with_the_rules(words: list[str]) -> None:
 def test_any_bytes_make_a_user_or_a_bad_word(words: list[bytes]) -> None:
     try:
         someone = User(name="t").changed(merged(words), FRESH)
-    except (BadWord, Unmatched):
+    except BadWord, Unmatched:
         return
     assert meant(acl_file.read_file(someone.line + b"\n", "f", FRESH)["t"]) == meant(someone)
 

@@ -361,7 +361,7 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
     After a power failure all servers may have new replication IDs. Then those in the file say nothing about them.
     """
     lineage = s.lineage(master)
-    if reading.replid is not None and lineage.histories.keys().isdisjoint((reading.replid, reading.replid2)):
+    if reading.replid is not None and {reading.replid, reading.replid2}.isdisjoint(lineage.histories):
         if lineage.doubted_at_ms and (elsewhere := _belongs_elsewhere(s, master, reading, lineage)):
             return elsewhere  # a hello has named it, and that name may lead to another server for its sender
         if not _members_call_it_master(s, master, reading):

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from trio_sentinel.model.values import Address, Epoch, Hello, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.search.options import Options
-
-T = TypeVar("T")
 
 
 class NobodyUp(Exception):
@@ -61,7 +59,7 @@ class Faults:
         ours = [sentinel for sentinel in self.cluster.each_up() if sentinel.kind == "ours"]
         return self.rng.choice(ours) if ours else None
 
-    def _one_of(self, running: list[T]) -> T:
+    def _one_of[T](self, running: list[T]) -> T:
         if not running:
             raise NobodyUp
         return self.rng.choice(running)
@@ -118,7 +116,9 @@ LIMIT_MS, STEP_MS = 10_000, 2
 ever come then."""
 
 
-def when(cluster: Cluster, find: Callable[[], T | None], action: Callable[[T], None], left_ms: int = LIMIT_MS) -> None:
+def when[T](
+    cluster: Cluster, find: Callable[[], T | None], action: Callable[[T], None], left_ms: int = LIMIT_MS
+) -> None:
     """Call `action` with what `find` returns, as soon as it returns something, but never after the repair."""
     if cluster.is_repaired or left_ms <= 0:
         return
