@@ -11,12 +11,13 @@ from trio_util import move_on_when
 
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.values import Level
+from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.rules import Standing, can_take_over
+from trio_sentinel.serve.rules import Standing, can_take_over, has_only_copy
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import blocked_by_pause
+from trio_sentinel.serve.stop_fence import StopFence, open_stop_fence
 from trio_sentinel.serve.timing import SWITCH_S
 from trio_sentinel.wire.fields import number
 
@@ -40,6 +41,20 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     named = sentinels.told.named
     if named is None or not await is_here(named, conf):
         return
+    async with open_stop_fence(sentinels, conf, log) as fence:
+        if not await _switch_over(sentinels, conf, log, named, fence):
+            return
+    log(Level.NOTICE, f"Switched over to {sentinels.told.named}. Stopping the server")
+    await sentinels.drain(named)  # the new master may be about to stop, too
+    with trio.move_on_after(LED_S):
+        while True:
+            if named not in await sentinels.named_by_all():
+                return
+            await trio.sleep(AGAIN_S)
+
+
+async def _switch_over(sentinels: Sentinels, conf: ServerConf, log: Log, named: Address, fence: StopFence) -> bool:
+    """Request switchovers until the sentinels name another master. Returns False if there is no point in that."""
     said, limit_s = "", SWITCH_S
     while sentinels.told.named in (None, named):
         standing = await _wait_standing(sentinels)
@@ -48,7 +63,11 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
             log(Level.WARNING, f"Stopping without a switchover: {reason}")
             if standing is not None and standing.durable and standing.paused and standing.replicas:
                 log(Level.WARNING, f"Unless you are restoring a backup: {blocked_by_pause(sentinels.name)}")
-            return
+            return False
+        await (fence.set() if has_only_copy(standing) else fence.lift())
+        if fence.is_set:
+            await trio.sleep(AGAIN_S)
+            continue
         problem, began = "", trio.current_time()
         async with move_on_when(partial(wait_named, sentinels, other_than=named)):
             problem = await _order(sentinels, conf, standing, limit_s)
@@ -59,13 +78,7 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
             await wait_named(sentinels, other_than=named)
         if trio.current_time() - began >= limit_s:
             limit_s *= 2
-    log(Level.NOTICE, f"Switched over to {sentinels.told.named}. Stopping the server")
-    await sentinels.drain(named)  # the new master may be about to stop, too
-    with trio.move_on_after(LED_S):
-        while True:
-            if named not in await sentinels.named_by_all():
-                return
-            await trio.sleep(AGAIN_S)
+    return True
 
 
 def _reason_against(standing: Standing) -> str:

@@ -253,6 +253,13 @@ def can_take_over(replica: Replica) -> bool:
     return replica.is_eligible and (replica.answers or replica.linked)
 
 
+def has_only_copy(standing: Standing) -> bool:
+    """Whether a stopping master's new writes would reach no replica that can take over. Durable mode has its own fence,
+    and a failover in flight is about to save the server's settings."""
+    is_replicated = any(can_take_over(one) and one.linked for one in standing.replicas)
+    return not (is_replicated or standing.durable or standing.failing_over)
+
+
 def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
     """Whether a forced failover may be requested for a master that is dead. It waits for no better replica and
     accepts an empty one, so an eligible in-sync one must be there, or all of them with data. Where one is in flight,

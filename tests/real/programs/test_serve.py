@@ -7,6 +7,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from redis import ResponseError
 
 from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel, check
@@ -58,6 +59,31 @@ def test_no_write_is_lost_when_a_master_crashes_or_is_stopped(lab: Lab, kind: Ki
         for server in servers:
             lab.wait_until(lambda server=server: server.offset == third.offset, f"{server.name} has everything")
             assert not writer.lost_on(server)
+
+
+@pytest.mark.parametrize("kind", [Kind.OURS, Kind.VALKEY])
+def test_a_stopping_master_refuses_writes_until_a_replica_has_resynchronised(lab: Lab, kind: Kind) -> None:
+    master, replica = servers = served_servers(lab, "enable-debug-command local", count=2)
+    sentinels = [lab.sentinel(kind, Monitor(master.port, down_after_ms=DOWN_AFTER_MS), start=False) for _ in range(3)]
+    for server in servers:
+        server.follow([sentinel.port for sentinel in sentinels])
+        server.spawn()
+    lab.start(*sentinels)
+    lab.wait_acquainted(sentinels, replicas=1)
+    lab.wait_agreement(sentinels, servers)
+    master.ask("CONFIG", "SET", "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "600")
+    master.ask("DEBUG", "CHANGE-REPL-ID")
+    master.ask("CLIENT", "KILL", "TYPE", "replica")
+    master.ask("SET", "before", "1")
+
+    master.send_signal(signal.SIGTERM)
+    lab.wait_until(lambda: "Refusing writes" in master.output(), "serve has set the fence")
+    with pytest.raises(ResponseError, match="NOREPLICAS"):
+        master.ask("SET", "during", "1")
+    master.ask("CONFIG", "SET", "repl-diskless-sync-delay", "0")
+    lab.wait_until(lambda: "Switched over" in master.output(), "the replica has taken over")
+    assert replica.ask("MGET", "before", "during") == ["1", None]
+    assert "min-replicas-to-write 1" not in master.conf_path.read_text()
 
 
 def test_after_a_power_failure_of_everything_the_master_is_the_same(lab: Lab) -> None:

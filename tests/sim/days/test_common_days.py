@@ -13,6 +13,7 @@ from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Kind, Role
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.days.verdict import Harm, judge_day
+from trio_sentinel.sim.fast import serve
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 
@@ -188,3 +189,11 @@ def test_a_returned_sentinel_does_not_complete_the_quorum_again_when_another_one
     )
     verdict = verdict_on(evolve(day(*faults, replicas=1, down_after_ms=30_000, seed=seed), is_exact=True))
     assert verdict.is_writable and verdict.lost_ms == 0
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_a_stopping_master_accepts_no_writes_that_only_it_would_have(has_bug, monkeypatch) -> None:
+    """Its replicas have just begun a long resynchronisation."""
+    if has_bug:
+        monkeypatch.setattr(serve, "has_only_copy", lambda _: False)
+    assert (verdict_on(day_of(9970812, "available"), "available").lost_ms > 5000) is has_bug

@@ -14,6 +14,7 @@ from trio_sentinel.client.connection import CLOSED, NoAnswer
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.handover import LED_S, hand_over
 from trio_sentinel.serve.rules import Replica
+from trio_sentinel.wire.replies import ErrorText
 
 SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON the server is shutting down"
 COORDINATED = "FAILOVER mymaster COORDINATED"
@@ -175,7 +176,7 @@ async def test_no_failover_is_forced_to_an_unlinked_replica(autojump_clock: Mock
     sentinels.obey = knowing(sentinels, FORCED)
     with trio.move_on_after(1):
         await seconds(sentinels)
-    assert (sentinels.told.named, sentinels.commands) == (ME, [])
+    assert sentinels.told.named == ME and not any("PAUSE" in one for one in sentinels.commands)
 
 
 async def test_a_master_stays_while_the_sentinels_disagree_or_restart(
@@ -200,3 +201,51 @@ async def test_the_old_master_stays_a_while_for_a_sentinel_that_still_advertises
     sentinels = FakeSentinels(named_by_a_minority=ME)
     sentinels.obey = knowing(sentinels, SWITCHOVER)
     assert await seconds(sentinels) == LED_S
+
+
+@define
+class Resynchronising(FakeSentinels):
+    """The only replica has no link."""
+
+    required: str | None = "0"
+    """None: CONFIG is denied."""
+
+    def __attrs_post_init__(self) -> None:
+        self.now = evolve(self.now, replicas=(evolve(FOLLOWER, linked=False),))
+
+    async def tell(self, server: Address, *words: str) -> object:
+        await FakeSentinels.tell(self, server, *words)
+        if self.required is None:
+            return ErrorText("NOPERM")
+        if words[:2] == ("CONFIG", "SET"):
+            self.required = words[3]
+        return [words[2], self.required] if words[1] == "GET" else "OK"
+
+
+async def test_writes_are_refused_until_a_replica_has_a_link(autojump_clock: MockClock, nursery) -> None:
+    sentinels, ordered_with = Resynchronising(), []
+    sentinels.obey = lambda _: ordered_with.append(sentinels.required) or ""
+    nursery.start_soon(seconds, sentinels)
+    await trio.sleep(5)
+    assert sentinels.required == "1" and not sentinels.orders
+    sentinels.now = evolve(sentinels.now, replicas=(FOLLOWER,))
+    await trio.sleep(1)
+    assert ordered_with == ["0"], "a switchover saves the settings"
+
+
+@pytest.mark.parametrize("role", ["master", "slave"])
+async def test_the_fence_is_lifted_when_the_time_is_up(role: str, autojump_clock: MockClock) -> None:
+    sentinels = Resynchronising(infos={CONF.here: {"role": role}})
+    with trio.move_on_after(20):
+        await seconds(sentinels)
+    assert "CONFIG SET min-replicas-to-write 1" in sentinels.commands and sentinels.required == "0"
+    assert any("may have saved" in text for text in sentinels.log) is (role == "slave")
+
+
+@pytest.mark.parametrize(("required", "durable"), [("2", 0), (None, 0), ("0", 1)])
+async def test_another_fence_or_a_denial_changes_nothing(required, durable, autojump_clock: MockClock) -> None:
+    sentinels = Resynchronising(required=required, obey=lambda _: "NOGOODSLAVE it copies")
+    sentinels.now = evolve(sentinels.now, durable=durable)
+    with trio.move_on_after(5):
+        await seconds(sentinels)
+    assert SWITCHOVER in sentinels.orders and not any(one.startswith("CONFIG SET") for one in sentinels.commands)

@@ -29,6 +29,7 @@ from trio_sentinel.serve.rules import (
     Vote,
     at_least_left_s,
     can_take_over,
+    has_only_copy,
     known_members,
     master_has,
     next_step,
@@ -62,6 +63,7 @@ class ServedServer(FakeServer):
     """Whether ``serve`` runs, and has not started the server yet."""
     is_stepping_down: bool = False
     guard: Guard = Factory(Guard, takes_self=True)
+    _has_stop_fence: bool = False
     _turn: int = 0
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
@@ -250,6 +252,7 @@ class ServedServer(FakeServer):
         if self.runs and waited_ms < HANDOVER_MS and self._is_needed(waited_ms):
             self._later(POLL_MS, lambda: self._step_down(began_ms, then))
             return
+        self._set_stop_fence(is_needed=False)
         if self.runs and self.master is None:
             self.paused_until_ms = self.world.now_ms + SWITCH_MS
         self._later(CATCH_UP_MS, then)
@@ -267,9 +270,15 @@ class ServedServer(FakeServer):
         standing = self._standing(sentinel, master)
         if standing.paused or not any(map(can_take_over, standing.replicas)):
             return False
-        if not standing.failing_over:
+        self._set_stop_fence(is_needed=has_only_copy(standing))
+        if not (standing.failing_over or self._has_stop_fence):
             sentinel.ask(lambda n: i.SwitchoverAsked(n, master.name, None, SWITCH_MS, SERVE))
         return True
+
+    def _set_stop_fence(self, *, is_needed: bool) -> None:
+        if self.runs and (self._has_stop_fence or (is_needed and not self.min_replicas)):
+            self.configure({"min-replicas-to-write": str(int(is_needed))})
+            self._has_stop_fence = is_needed
 
     def _drain(self, sentinel: SimSentinel) -> None:
         what, wall_ms = Drain(host=self.address.host, port=self.address.port), sentinel.wall_ms()
@@ -286,6 +295,7 @@ class ServedServer(FakeServer):
 
     def _next_turn(self) -> None:
         self._turn, self._since_s, self.is_stepping_down = self._turn + 1, None, False
+        self._has_stop_fence = False
 
     def _later(self, delay_ms: int, action: Callable[[], None]) -> None:
         turn = self._turn
