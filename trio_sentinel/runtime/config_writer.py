@@ -112,7 +112,7 @@ class ConfigWriter:
         self._saving_since_s = began = trio.current_time()
         try:
             await self._store.save(snapshot)
-        except OSError as error:
+        except (OSError, RuntimeError) as error:  # as when no thread can start
             self.failed_saves += 1
             self._hear(ConfigSaveFailed(version, str(error)))
         else:

@@ -38,7 +38,7 @@ class Disk:
             raise self.errors[0]
 
 
-@pytest.mark.parametrize("trouble", [OSError(28, "No space left on device"), RuntimeError("Symlink loop")])
+@pytest.mark.parametrize("trouble", [OSError(28, "No space left on device"), RuntimeError("no new thread")])
 async def test_a_failed_save_is_reported_and_repeated(trouble: Exception) -> None:
     heard: list[Input] = []
     config_writer = ConfigWriter(Engine(ZeroRandom(), 0), Disk(trouble), heard.append)
