@@ -11,6 +11,7 @@ import base64
 import hashlib
 import hmac
 import json
+import ssl
 import sys
 import time
 import urllib.error
@@ -93,8 +94,23 @@ def by_apprise(url: str, message: dict[str, Any]) -> None:
         fail(AGAIN, "Apprise could not deliver it")
 
 
+def accept_usual_authorities() -> None:
+    """Python's strict checks reject a CA without key usage, which is what ``openssl req -x509`` creates. Chains and
+    host names are still verified. Apprise takes no context, so this changes the defaults of the whole process."""
+    strict, create = ssl.VERIFY_X509_STRICT, ssl.create_default_context
+
+    def lenient(*arguments: Any, **keywords: Any) -> ssl.SSLContext:
+        context = create(*arguments, **keywords)
+        context.verify_flags &= ~strict
+        return context
+
+    # For smtplib, urllib and urllib3, in this order.
+    vars(ssl).update(create_default_context=lenient, _create_default_https_context=lenient, VERIFY_X509_STRICT=0)
+
+
 def main() -> None:
     """Do what the order says."""
+    accept_usual_authorities()
     order = json.load(sys.stdin)
     try:
         if order["webhook"] is not None:
