@@ -36,6 +36,8 @@ FORCED_MS: Final = 3000
 MAJORITY_S: Final = 5.0
 """Without a majority for this long, a server starts detached: sentinels with new addresses find each other only on a
 running server."""
+RELINK_S: Final = 10
+"""A replica that reaches its master begins its resynchronisation within this time after losing its link."""
 AWAY_S: Final = 10.0
 """How long a master waits for a replica that stopped together with it."""
 
@@ -249,8 +251,9 @@ def is_in_sync(standing: Standing, replica: Replica) -> bool:
 
 def can_take_over(replica: Replica) -> bool:
     """Whether a replica can take the place of a master that runs, now or in a moment: one that was just started has no
-    link yet."""
-    return replica.is_eligible and (replica.answers or replica.linked)
+    link yet. One that has had none for long, and is not resynchronising, is not worth a wait without writes."""
+    is_coming = replica.full_sync or replica.loading or (replica.unlinked_s or 0) <= RELINK_S
+    return replica.is_eligible and (replica.linked or (replica.answers and is_coming))
 
 
 def has_only_copy(standing: Standing) -> bool:

@@ -28,6 +28,10 @@ FLUSHING: Final = {
 }
 """With these settings, a server's file has all that it has acknowledged. The last two are defaults."""
 
+REQUIRED: Final = "min-replicas-to-write"
+STOP_FENCE: Final = "999999"
+"""The `REQUIRED` of a stopping master (``stop_fence.py``). No master has so many replicas, and no operator sets it."""
+
 MAX_INCLUDED: Final = 200
 """Ends a cycle of files that include each other."""
 INFORMS: Final = frozenset({"-v", "--version", "-h", "--help", "--test-memory", "--check-system"})
@@ -92,6 +96,8 @@ class ServerConf:
     """The values of `CLIENT_TLS`."""
     has_replicaof: bool = False
     """Whether any ``replicaof`` line names a master, or may do so: standard input is not read."""
+    has_stop_fence: bool = False
+    """Whether CONFIG REWRITE has saved the `STOP_FENCE` of the last process."""
     daemonize: bool = False
     logfile: str = ""
     """Empty for standard output."""
@@ -167,6 +173,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         tls=Directives(**{name.replace("-", "_"): value for name, value in tls.items()}),  # type: ignore[arg-type]
         has_replicaof=loader.has_replicaof or reads_stdin,
         logfile=path(values["logfile"]) if values.get("logfile") else "",
+        has_stop_fence=values.get(REQUIRED) == STOP_FENCE,
         daemonize=is_on("daemonize"),
         dump=path(values.get("dbfilename", "dump.rdb")),
         appendonly=is_on("appendonly"),
@@ -202,6 +209,8 @@ def with_master(
     kept, added = Title.parse(conf.title).for_next_process().render(), "" if notes is None else notes.render()
     if added or kept != conf.title:
         more += [f"--{TITLE_SETTING}", (kept or DEFAULT_TITLE) + added]
+    if conf.has_stop_fence:
+        more += [f"--{REQUIRED}", "0"]
     if conf.daemonize:
         more += ["--daemonize", "no"]
     return with_options(words, more)

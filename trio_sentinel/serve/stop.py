@@ -23,7 +23,8 @@ from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import relief_awaited
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
-from trio_sentinel.serve.timing import SWITCH_S, TOGETHER_S
+from trio_sentinel.serve.stop_fence import pause_if_master
+from trio_sentinel.serve.timing import TOGETHER_S
 from trio_sentinel.wire.fields import Fields
 from trio_sentinel.wire.replies import ErrorText
 
@@ -93,13 +94,6 @@ async def _own_address(sentinels: Sentinels, conf: ServerConf) -> Address | None
         if not replica.drained and await is_here(replica.address, conf):
             return replica.address
     return None
-
-
-async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
-    """A master that stops without a successor must not accept writes that its replicas will never get."""
-    with suppress(NoAnswer):
-        if (await sentinels.info(conf.here) or {}).get("role") == "master":
-            await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
 
 
 @define

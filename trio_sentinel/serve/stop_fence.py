@@ -15,10 +15,10 @@ from attrs import define
 
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve.sentinels import Sentinels
-from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.server_conf import REQUIRED, STOP_FENCE, ServerConf
+from trio_sentinel.serve.timing import SWITCH_S
 
 LIFT_S: Final = 3.0
 """How long ``serve`` tries to lift the fence after its own time is up."""
@@ -26,8 +26,9 @@ LIFT_S: Final = 3.0
 
 @define
 class StopFence:
-    """``min-replicas-to-write 1``, on a master that has no such setting. It must not reach the configuration file,
-    which the sentinels rewrite when the role changes. So no switchover is requested while it is set."""
+    """A ``min-replicas-to-write`` that no replicas can meet, because the server also counts those that are still
+    loading, or may not be promoted. A switchover saves the settings, so none is requested while it is set. If anything
+    else saves it, the next start overrides it."""
 
     sentinels: Sentinels
     conf: ServerConf
@@ -37,20 +38,22 @@ class StopFence:
     async def set(self) -> None:
         """Does nothing if the server has a fence of its own, or denies ``CONFIG``."""
         with suppress(NoAnswer):
-            if not self.is_set and await self._config("GET", REQUIRED) == [REQUIRED, "0"]:
+            if not self.is_set and await self._is("0"):
                 self.is_set = True  # even if the reply does not come
-                self.is_set = await self._config("SET", REQUIRED, "1") == "OK"
+                self.is_set = await self._config("SET", REQUIRED, STOP_FENCE) == "OK"
                 if self.is_set:
                     self.log(Level.NOTICE, "No replica is in sync. Refusing writes until one is, or the server stops")
 
     async def lift(self) -> None:
-        """Warns if a failover has come between. The permissions of ``serve`` do not cover ``CONFIG REWRITE``."""
-        if not self.is_set:
-            return
+        """Leaves a value that another client has set meanwhile."""
         with suppress(NoAnswer):
-            self.is_set = await self._config("SET", REQUIRED, "0") != "OK"
-            if (await self.sentinels.info(self.conf.here) or {}).get("role") == "slave":
-                self.log(Level.WARNING, f"A failover may have saved {REQUIRED} 1 in the server's file. Remove it")
+            if self.is_set and await self._is(STOP_FENCE):
+                await self._config("SET", REQUIRED, "0")
+            self.is_set = False
+
+    async def _is(self, value: str) -> bool:
+        reply = await self._config("GET", REQUIRED)
+        return reply == [REQUIRED, value]
 
     async def _config(self, *words: str) -> object:
         return await self.sentinels.tell(self.conf.here, "CONFIG", *words)
@@ -58,10 +61,19 @@ class StopFence:
 
 @asynccontextmanager
 async def open_stop_fence(sentinels: Sentinels, conf: ServerConf, log: Log) -> AsyncIterator[StopFence]:
-    """A fence that is lifted in the end, because a server that is slow to exit may still be demoted."""
+    """In the end a pause replaces the fence, because a server that is slow to exit may be demoted, and save it."""
     fence = StopFence(sentinels, conf, log)
     try:
         yield fence
     finally:
-        with trio.move_on_after(LIFT_S, shield=True):
-            await fence.lift()
+        if fence.is_set:
+            with trio.move_on_after(LIFT_S, shield=True):
+                await pause_if_master(sentinels, conf)
+                await fence.lift()
+
+
+async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
+    """A master that stops without a successor must not accept writes that its replicas will never get."""
+    with suppress(NoAnswer):
+        if (await sentinels.info(conf.here) or {}).get("role") == "master":
+            await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")

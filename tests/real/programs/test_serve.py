@@ -83,7 +83,7 @@ def test_a_stopping_master_refuses_writes_until_a_replica_has_resynchronised(lab
     master.ask("CONFIG", "SET", "repl-diskless-sync-delay", "0")
     lab.wait_until(lambda: "Switched over" in master.output(), "the replica has taken over")
     assert replica.ask("MGET", "before", "during") == ["1", None]
-    assert "min-replicas-to-write 1" not in master.conf_path.read_text()
+    assert "min-replicas-to-write" not in master.conf_path.read_text()
 
 
 def test_after_a_power_failure_of_everything_the_master_is_the_same(lab: Lab) -> None:

@@ -12,8 +12,10 @@ from trio.testing import MockClock
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
 from trio_sentinel.client.connection import CLOSED, NoAnswer
 from trio_sentinel.model.values import Address
+from trio_sentinel.serve import server_conf
 from trio_sentinel.serve.handover import LED_S, hand_over
 from trio_sentinel.serve.rules import Replica
+from trio_sentinel.serve.server_conf import STOP_FENCE
 from trio_sentinel.wire.replies import ErrorText
 
 SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON the server is shutting down"
@@ -81,12 +83,14 @@ async def test_a_replica_stops_at_once(autojump_clock: MockClock) -> None:
     assert not sentinels.orders
 
 
-@pytest.mark.parametrize("case", ["no replica", "paused", "no sentinel"])
+@pytest.mark.parametrize("case", ["no replica", "broken link", "paused", "no sentinel"])
 async def test_a_master_that_nobody_will_replace_does_not_wait_for_long(case: str, autojump_clock: MockClock) -> None:
     sentinels = FakeSentinels()
     match case:
         case "no replica":
             sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, priority=0),))
+        case "broken link":
+            sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, linked=False, unlinked_s=60),))
         case "paused":
             sentinels.now = evolve(sentinels.now, paused=True)
         case "no sentinel":
@@ -227,19 +231,34 @@ async def test_writes_are_refused_until_a_replica_has_a_link(autojump_clock: Moc
     sentinels.obey = lambda _: ordered_with.append(sentinels.required) or ""
     nursery.start_soon(seconds, sentinels)
     await trio.sleep(5)
-    assert sentinels.required == "1" and not sentinels.orders
+    assert sentinels.required == STOP_FENCE and not sentinels.orders
     sentinels.now = evolve(sentinels.now, replicas=(FOLLOWER,))
     await trio.sleep(1)
     assert ordered_with == ["0"], "a switchover saves the settings"
 
 
-@pytest.mark.parametrize("role", ["master", "slave"])
-async def test_the_fence_is_lifted_when_the_time_is_up(role: str, autojump_clock: MockClock) -> None:
-    sentinels = Resynchronising(infos={CONF.here: {"role": role}})
+async def test_a_pause_replaces_the_fence_when_the_time_is_up(autojump_clock: MockClock) -> None:
+    sentinels = Resynchronising(infos={CONF.here: {"role": "master"}})
     with trio.move_on_after(20):
         await seconds(sentinels)
-    assert "CONFIG SET min-replicas-to-write 1" in sentinels.commands and sentinels.required == "0"
-    assert any("may have saved" in text for text in sentinels.log) is (role == "slave")
+    changes = [one.split()[-1] for one in sentinels.commands if "GET" not in one]
+    assert changes == [STOP_FENCE, "WRITE", "0"]
+
+
+async def test_a_value_that_another_client_has_set_meanwhile_stays(autojump_clock: MockClock, nursery) -> None:
+    sentinels = Resynchronising()
+    nursery.start_soon(seconds, sentinels)
+    await trio.sleep(5)
+    sentinels.required, sentinels.now = "2", evolve(sentinels.now, replicas=(FOLLOWER,))
+    await trio.sleep(1)
+    assert sentinels.orders and sentinels.required == "2"
+
+
+@pytest.mark.parametrize(("saved", "options"), [(STOP_FENCE, ["--min-replicas-to-write", "0"]), ("1", [])])
+def test_the_next_start_overrides_a_fence_that_was_saved(saved: str, options: list[str]) -> None:
+    words = ["redis-server", "redis.conf"]
+    conf = server_conf.read(words, lambda _: [f"min-replicas-to-write {saved}\n".encode()])
+    assert server_conf.with_master(words, None, conf) == words + options
 
 
 @pytest.mark.parametrize(("required", "durable"), [("2", 0), (None, 0), ("0", 1)])

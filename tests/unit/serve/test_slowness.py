@@ -28,7 +28,8 @@ from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.start import find_master
-from trio_sentinel.serve.stop import Shutdown, pause_if_master, step_down
+from trio_sentinel.serve.stop import Shutdown, step_down
+from trio_sentinel.serve.stop_fence import pause_if_master
 from trio_sentinel.wire import resp
 
 INFO = b"role:master\r\naof_enabled:1\r\naof_last_write_status:ok\r\n"

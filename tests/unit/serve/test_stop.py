@@ -12,7 +12,8 @@ from trio.testing import MockClock
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import Replica, Standing
-from trio_sentinel.serve.stop import INSIST_S, LINGER_S, TOGETHER_S, Shutdown, end_drain, pause_if_master, step_down
+from trio_sentinel.serve.stop import INSIST_S, LINGER_S, TOGETHER_S, Shutdown, end_drain, step_down
+from trio_sentinel.serve.stop_fence import pause_if_master
 
 LINKED = {CONF.here: {"role": "slave", "master_link_status": "up"}}
 APPENDING = {"role": "master", "loading": "0", "aof_enabled": "1", "aof_last_write_status": "ok"}

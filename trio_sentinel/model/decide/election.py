@@ -166,7 +166,7 @@ def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
             yield Code.MISSING_REPLICA, NEVER_MS
         yield Code.ITS_TURN, max(membership.informed_at_ms(s, master), master.reinstated_until_ms)
     elif (wait := longest_wait(s, master)) is not None:
-        # The wait ends for all candidates at once, so they take their turns from then on.
+        # The wait ends for all candidates together, so they take their turns from then on.
         turn_at_ms = wait[1] + candidacy.place(s, master) * candidacy.stand_step_ms(s, master)
         yield Code.AWAITS_DATA if s.now_ms < wait[1] else Code.ITS_TURN, turn_at_ms
     yield Code.NOT_AGREED, _partitioned_until_ms(s, master)

@@ -36,6 +36,7 @@ from trio_sentinel.serve.rules import (
     relief_awaited,
 )
 from trio_sentinel.serve.saved import Saved
+from trio_sentinel.serve.server_conf import STOP_FENCE
 from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.fast.guard import Guard
 from trio_sentinel.sim.fast.persistence import Persistence
@@ -277,7 +278,7 @@ class ServedServer(FakeServer):
 
     def _set_stop_fence(self, *, is_needed: bool) -> None:
         if self.runs and (self._has_stop_fence or (is_needed and not self.min_replicas)):
-            self.configure({"min-replicas-to-write": str(int(is_needed))})
+            self.configure({"min-replicas-to-write": STOP_FENCE if is_needed else "0"})
             self._has_stop_fence = is_needed
 
     def _drain(self, sentinel: SimSentinel) -> None:
