@@ -9,6 +9,7 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -93,9 +94,9 @@ def _download_wheels() -> None:
 
 
 def _download_earlier_wheels(commit: str) -> None:
-    lock = CACHE / "earlier.lock"
-    lock.write_bytes(subprocess.check_output(["git", "show", f"{commit}:{HOST_LOCK.relative_to(ROOT)}"], cwd=ROOT))
-    _download("--python-version=3.11", "--requirement", lock)
+    """Without the lock's markers, because pip would apply them to its own Python."""
+    lock = subprocess.check_output(["git", "show", f"{commit}:{HOST_LOCK.relative_to(ROOT)}"], cwd=ROOT, text=True)
+    _download("--python-version=3.11", "--no-deps", *re.findall(r"(?m)^\S+==\S+", lock))
 
 
 def _download(*words: str | Path) -> None:
