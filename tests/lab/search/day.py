@@ -28,13 +28,14 @@ from tests.lab.harness.machines import SERVER_PORT, open_machines
 from tests.lab.harness.waiting import NotYet, Wrong, check, wait_until
 from tests.lab.search import commands, oracle, schedule
 from tests.lab.search.clients import TIMEOUT_S, Clients
+from tests.lab.search.deployment import Deployment
 from tests.lab.search.files import read_files
 from tests.lab.search.hardware import Hardware
 from tests.lab.search.oracle import Dataset, Evidence, Finding, Write
 from tests.lab.search.schedule import Round, Step
 from tests.lab.search.steps import STEPS, Context
 from tests.lab.search.summary import Outcome
-from tests.lab.search.timeline import Timeline, open_timeline
+from tests.lab.search.timeline import TRACEBACK, Timeline, open_timeline
 
 RECOVERY_S = 150
 """More than twice ``failover-timeout``, after which even Redis Sentinel tries again."""
@@ -83,7 +84,6 @@ class Player:
                 if self.outcome.findings or not self._play_round(number, one):
                     break
         self.outcome.totals["reads that saw the last confirmed write"] = self.clients.fresh_reads
-        self._find(*(Finding("traceback", f"{one} has logged an exception") for one in self.timeline.tracebacks))
 
     def _play_round(self, number: int, one: Round) -> bool:
         """Returns whether the deployment has recovered."""
@@ -232,6 +232,7 @@ class Player:
         self._find(*oracle.judge(seen))
         if self.day.setup == "durable" and not is_guaranteed and any(one.is_confirmed for one in lost):
             self._excuse("confirmed writes are lost outside the guarantee")
+        self._excuse(*oracle.excuses(seen))
         gone = lost + oracle.missing(self.earlier_writes, data)
         self.outcome.totals.update(
             {
@@ -276,7 +277,10 @@ class Player:
         for host in self.site.hosts:
             with suppress(OSError, NotYet):
                 datasets.append(self._dataset(host))
-        writes, stale_reads = (self.clients.writes, self.clients.stale_reads) if self._is_guaranteed() else ((), ())
+        writes, stale_reads = self.clients.writes, self.clients.stale_reads
+        if not self._is_guaranteed():
+            self._excuse(*oracle.excuses(Evidence(data={}, stale_reads=stale_reads, is_guaranteed=False)))
+            writes, stale_reads = [], []
         self._find(*oracle.judge_copies(datasets, self.earlier_writes, writes, stale_reads))
 
     def _ask_json(self, *words: str) -> Any:
@@ -284,8 +288,8 @@ class Player:
             lambda: json.loads(self.site.operate(*words, "--json").stdout), words[0], errors=(ValueError,)
         )
 
-    def _excuse(self, harm: str) -> None:
-        if self.is_judged:
+    def _excuse(self, *harms: str) -> None:
+        for harm in harms if self.is_judged else ():
             self.outcome.excuses.append(f"{harm} (empty disks: {self.hardware.replaced or 'none'})")
             self.timeline.note(f"EXCUSED {self.outcome.excuses[-1]}")
 
@@ -296,12 +300,18 @@ class Player:
                 self.outcome.findings.append(finding)
 
 
-def play(folder: Path, programs: Programs) -> Outcome:
+def play(folder: Path, programs: Programs, directory: Path = Path("/run/day")) -> Outcome:
     outcome = Outcome(day=(day := schedule.load(folder / "schedule.json")))
-    (directory := Path("/run/day")).mkdir()
+    directory.mkdir()
     with open_machines(directory, [*"abcdefg"[: len(day.fsync_ms)], "outside"]) as machines:
         setup = "durable" if day.setup == "durable" else "available"
-        site = Generated(directory, machines, programs, f'setup = "{setup}"')
+        try:
+            site = Deployment(directory, machines, programs, f'setup = "{setup}"')
+        except Wrong as wrong:
+            if TRACEBACK not in str(wrong):
+                raise
+            outcome.findings.append(_crash("init", str(wrong)))
+            return outcome
         for host in site.hosts:
             if not day.haproxy:
                 del host.services["haproxy"]
@@ -317,9 +327,26 @@ def play(folder: Path, programs: Programs) -> Outcome:
                 Player(site, hardware, timeline, outcome).play()
             except Wrong as wrong:
                 outcome.findings.append(Finding("hang", str(wrong).strip()))
-            if outcome.findings or outcome.excuses:
+            if outcome.findings or outcome.excuses or timeline.tracebacks or site.tracebacks:
                 _save_state(site, folder)
+            outcome.findings += _tracebacks(site, timeline)  # last, because saving the state runs commands too
     return outcome
+
+
+def _tracebacks(site: Deployment, timeline: Timeline) -> list[Finding]:
+    """One finding for each process and each command line."""
+    findings = [Finding("traceback", f"{one} has logged an exception") for one in dict.fromkeys(timeline.tracebacks)]
+    for command, output in site.tracebacks.items():
+        timeline.note(f"the output of {command}:\n{output}")
+        findings.append(_crash(command, output))
+    for finding in findings:
+        timeline.note(f"FINDING {finding.kind}: {finding.text}")
+    return findings
+
+
+def _crash(command: str, output: str) -> Finding:
+    last_lines = "\n".join(output.strip().splitlines()[-6:])
+    return Finding("traceback", f"`{command}` has printed a traceback, which ends with:\n{last_lines}")
 
 
 def _save_state(site: Generated, folder: Path) -> None:

@@ -27,7 +27,7 @@ class Hardware:
         self.has_lost_power = False
         """Whether a host has done so in this round, without a shutdown."""
         self.all_off_at_s: list[float] = []
-        """When the last running host lost its power."""
+        """When the last running host went off, also in a clean reboot."""
         self.has_had_io_threads = False
         self._outages, self._stops = Counter[Host](), Counter[tuple[Host, str]]()
         self._fsyncs = {host: SlowFsync(host.machine.directory) for host in hosts}

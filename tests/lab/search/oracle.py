@@ -66,7 +66,7 @@ class Evidence:
     is_guaranteed: bool = True
     """Whether the durable guarantee applies, by the exceptions in docs/durability.md."""
     all_off_at_s: Sequence[float] = ()
-    """When all hosts lost power."""
+    """When the last running host went off, also in a clean reboot."""
 
 
 def read_dataset(conn: Conn) -> Dataset:
@@ -121,17 +121,25 @@ def judge(seen: Evidence) -> Iterator[Finding]:
         yield Finding("lost", f"{_listed(confirmed)} were confirmed, and are lost")
     if seen.stale_reads and seen.is_guaranteed:
         yield _stale(seen.stale_reads)
-    unexplained = [one for one in lost if not _is_of_the_last_second(one, seen)]
-    for server in {one.server for one in unexplained}:
-        reports = [one for one in seen.reports if server in (None, one["server"].rpartition(":")[0])]
-        if denial := _denial([one for one in unexplained if one.server == server], reports):
-            yield Finding("unreported", denial)
+    for denial in _denials([one for one in lost if not _is_of_the_last_second(one, seen)], seen).values():
+        yield Finding("unreported", denial)
     for database in sorted({database for database, _ in seen.data}):
         begun, ended, plain = (_counts(seen.data, database, key) for key in (BEGUN, ENDED, PLAIN))
         if half := sorted(begun.keys() ^ ended.keys()):
             yield Finding("half-applied", f"only a part of the transactions {half[:5]} is in database {database}")
         if twice := sorted({number for one in (begun, ended, plain) for number, count in one.items() if count != "1"}):
             yield Finding("repeated", f"the writes {twice[:5]} were applied more than once")
+
+
+def excuses(seen: Evidence) -> Iterator[str]:
+    """What `judge` would have found without its exceptions for stale reads and for the last second."""
+    if seen.stale_reads and not seen.is_guaranteed:
+        yield f"stale reads outside the guarantee: {_stale(seen.stale_reads).text}"
+    lost = missing(seen.writes, seen.data)
+    found = _denials([one for one in lost if not _is_of_the_last_second(one, seen)], seen)
+    for server, denial in _denials(lost, seen).items():
+        if server not in found:
+            yield f"an at-risk report covers the last {UNFLUSHED_S} s before all hosts were off: {denial}"
 
 
 def judge_copies(
@@ -160,6 +168,16 @@ def _is_of_the_last_second(write: Write, seen: Evidence) -> bool:
     return is_admitted and any(
         write.sent_at_s <= at_s <= write.replied_at_s + UNFLUSHED_S for at_s in seen.all_off_at_s
     )
+
+
+def _denials(lost: Sequence[Write], seen: Evidence) -> dict[str | None, str]:
+    """By server."""
+    denials = {}
+    for server in {one.server for one in lost}:
+        reports = [one for one in seen.reports if server in (None, one["server"].rpartition(":")[0])]
+        if denial := _denial([one for one in lost if one.server == server], reports):
+            denials[server] = denial
+    return denials
 
 
 def _denial(lost: Sequence[Write], reports: Sequence[Mapping[str, Any]]) -> str | None:

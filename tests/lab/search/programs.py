@@ -54,6 +54,15 @@ def server_program(server: Server) -> str:
     return str(program)
 
 
+def commit_id(name: str) -> str:
+    """It stays the same when a branch moves. Raises Missing."""
+    words = ["git", "rev-parse", "--verify", "--short=12", "--end-of-options", f"{name}^{{commit}}"]
+    done = subprocess.run(words, cwd=REPOSITORY, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise Missing(f"git cannot read the commit {name}: {done.stderr.strip()}")
+    return done.stdout.strip()
+
+
 def product(folder: Path, commit: str | None) -> list[str]:
     """The command line of a copy in `folder`, so that the checkout may change during a search. Raises Missing."""
     if commit is None:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 from random import Random
-from typing import Literal, get_args
+from typing import Annotated, Literal, get_args
 
 import msgspec
-from msgspec import Struct
+from msgspec import Meta, Struct
 
 Setup = Literal["durable", "available", "drop-in", "stock"]
 """The last two run the same servers without ``serve``, for comparison."""
 Server = Literal["redis-7.0", "redis-8", "valkey"]
 Load = Literal["busy", "light", "idle"]
+Count = Annotated[int, Meta(ge=0)]
+Duration = Annotated[float, Meta(ge=0)]
 SETUPS, SERVERS = get_args(Setup), get_args(Server)
 
 FAULTS = {
@@ -48,14 +50,14 @@ class Step(Struct, kw_only=True, forbid_unknown_fields=True):
     """One fault or operation. It does not wait for the end of the step before it."""
 
     kind: str
-    hosts: list[int]
+    hosts: list[Count]
     """0 had the master when the round began, and the others follow in the order of their addresses."""
-    seconds: list[float]
+    seconds: list[Duration]
     """How long it lasts on each of them."""
-    after_lines: int = 0
+    after_lines: Count = 0
     """It begins once the processes of `logged_by` have logged that many lines since the step before ..."""
     logged_by: Literal["sentinel", "server"] = "sentinel"
-    delay_s: float = 0.0
+    delay_s: Duration = 0.0
     """... and this much later."""
     aims_at_logger: bool = False
     """Whether `hosts` are counted from the host of that last line instead."""
@@ -77,9 +79,9 @@ class Day(Struct, kw_only=True, forbid_unknown_fields=True):
     """For its workload."""
     setup: Setup
     server: Server
-    fsync_ms: list[float]
+    fsync_ms: list[Duration]
     """One for each host."""
-    ballast_mb: int = 0
+    ballast_mb: Count = 0
     haproxy: bool = False
     rounds: list[Round]
 
@@ -100,11 +102,17 @@ def save(value: Struct, path: Path) -> None:
 def load(path: Path) -> Day:
     """Raises OSError or ValueError."""
     day = msgspec.json.decode(path.read_bytes(), type=Day)
+    if not 3 <= (count := len(day.fsync_ms)) <= 7:
+        raise ValueError(f"`fsync_ms` needs a number for each of 3 to 7 hosts, and has {count}")
+    if not day.rounds:
+        raise ValueError("`rounds` is empty")
     for step in (step for one in day.rounds for step in one.steps):
         if step.kind not in FAULTS | OPERATIONS:
             raise ValueError(f"unknown kind {step.kind!r}; choose from {', '.join(FAULTS | OPERATIONS)}")
         if not 0 < len(step.hosts) == len(step.seconds):
             raise ValueError(f"a step {step.kind!r} needs hosts, and a number of seconds for each")
+        if len({*step.hosts}) < len(step.hosts) or max(step.hosts) >= count:
+            raise ValueError(f"a step {step.kind!r} needs different hosts from 0 to {count - 1}, and has {step.hosts}")
     return day
 
 

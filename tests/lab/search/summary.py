@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from statistics import mean, median
@@ -35,7 +36,7 @@ class Outcome(Struct, kw_only=True):
     day: Day
     findings: list[Finding] = field(default_factory=list)
     excuses: list[str] = field(default_factory=list)
-    """Harm that a stated exception covers."""
+    """Harm that a stated exception covers. Details follow a colon or are in parentheses."""
     totals: dict[str, int] = field(default_factory=Counter)
     steps: dict[str, int] = field(default_factory=Counter)
     effective_steps: dict[str, int] = field(default_factory=Counter)
@@ -56,6 +57,7 @@ def summarise(outcomes: Sequence[Outcome]) -> str:
     rows = [(kind, steps[kind], effective[kind]) for kind in FAULTS | OPERATIONS]
     rows.append(("all faults", sum(steps[kind] for kind in FAULTS), sum(effective[kind] for kind in FAULTS)))
     unused = sorted(name for name, count in commands.items() if not count)
+    excuses = Counter(re.split(r":| \(", excuse)[0] for one in outcomes for excuse in one.excuses)
     paragraphs = (
         _by_setup(outcomes),
         table(("step", "played", "took effect"), ([*map(str, row)] for row in rows)),
@@ -64,6 +66,7 @@ def summarise(outcomes: Sequence[Outcome]) -> str:
         f"{events.total()} steps began at {len(events)} kinds of log lines: {_counted(events.most_common(12))}.",
         f"The servers accepted {len(commands) - len(unused)} of their {len(commands)} commands for keys.",
         f"Never accepted: {' '.join(unused[:30]) or 'none'}{' ...' * (len(unused) > 30)}",
+        f"Excused: {_counted(excuses.most_common())}.",
     )
     return "\n\n".join(paragraphs)
 

@@ -10,6 +10,7 @@ from tests.lab.search.oracle import (
     Evidence,
     Write,
     differing_keys,
+    excuses,
     has_split_brain,
     is_field_expiry_fault,
     judge,
@@ -94,3 +95,16 @@ def test_only_the_last_second_before_a_blackout_may_be_reported_for_another_mast
     writes, reports = [write(2, "b", confirmed=False)], [ADMITS | {"confirmed": confirmed}]
     findings = judge(Evidence(data=data(), writes=writes, reports=reports, all_off_at_s=all_off_at_s))
     assert [one.kind for one in findings] == ([] if is_reported else ["unreported"])
+    listed = excuses(Evidence(data=data(), writes=writes, reports=reports, all_off_at_s=all_off_at_s))
+    assert ["at-risk" in one for one in listed] == [True] * is_reported
+
+
+def test_a_loss_that_is_reported_for_its_own_server_needs_no_excuse() -> None:
+    reports = [ADMITS | {"confirmed": "at-risk"}]
+    assert not [*excuses(Evidence(data=data(), writes=[write(2)], reports=reports, all_off_at_s=[3]))]
+
+
+@pytest.mark.parametrize("is_guaranteed", [True, False])
+def test_a_stale_read_is_either_found_or_excused(is_guaranteed: bool) -> None:
+    seen = Evidence(data=data(), stale_reads=[1], is_guaranteed=is_guaranteed)
+    assert (len([*judge(seen)]), len([*excuses(seen)])) == (is_guaranteed, not is_guaranteed)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from itertools import product
 from pathlib import Path
 
@@ -34,3 +35,35 @@ def test_a_wrong_schedule_is_refused_before_anything_runs(tmp_path: Path, capsys
     with pytest.raises(SystemExit, match="2"):
         main(["search", "--replay", str(tmp_path)])
     assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("of_day", "of_step", "message"),
+    [
+        ({"fsync_ms": [0, 0]}, {}, "3 to 7 hosts"),
+        ({"fsync_ms": [0] * 8}, {}, "3 to 7 hosts"),
+        ({"fsync_ms": [0, 0, -1]}, {}, "fsync_ms[2]"),
+        ({"rounds": []}, {}, "`rounds` is empty"),
+        ({"rounds": [{"steps": []}]}, {}, "missing required field `load`"),
+        ({}, {"seconds": [-1]}, "seconds[0]"),
+        ({}, {"seconds": [1e30]}, "time limit"),
+        ({}, {"delay_s": -1}, "delay_s"),
+        ({}, {"after_lines": -1}, "after_lines"),
+        ({}, {"hosts": [3]}, "hosts from 0 to 2"),
+        ({}, {"hosts": [1, 1], "seconds": [1, 2]}, "different hosts"),
+    ],
+)
+def test_a_schedule_that_cannot_be_played_is_refused(tmp_path: Path, capsys, of_day, of_step, message) -> None:
+    rounds = [{"load": "busy", "steps": [{"kind": "reboot", "hosts": [0], "seconds": [1]} | of_step]}]
+    day = {"seed": 1, "setup": "durable", "server": "valkey", "fsync_ms": [0, 0, 0], "rounds": rounds} | of_day
+    (path := tmp_path / "day.json").write_text(json.dumps(day))
+    with pytest.raises(SystemExit, match="2"):
+        main(["search", "--replay", str(path), "--help"])  # which ends the search if it accepts the schedule
+    assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("hosts", [None, 3, 5])
+def test_no_drawn_day_is_refused(tmp_path: Path, hosts: int | None) -> None:
+    for seed in range(100):
+        schedule.save(day := schedule.draw(seed, 6, hosts=hosts), tmp_path / "day.json")
+        assert schedule.load(tmp_path / "day.json") == day

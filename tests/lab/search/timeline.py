@@ -15,6 +15,7 @@ from tests.lab.harness.generated import Host
 
 KINDS = ("sentinel", "server")
 POLL_S, AIMING_POLL_S, AIMING_S = 0.05, 0.003, 8.0
+TRACEBACK = "Traceback (most recent call last)"
 _PREFIX = re.compile(r"^\d+:\w+ \d+ \w+ \d+ [\d:.]+ . ")
 EFFECTS = {
     "a leader is elected": "+elected-leader",
@@ -61,7 +62,7 @@ class Timeline:
         text = _PREFIX.sub("", logged).rstrip()
         self.note(text, f"{host.machine.name} {kind:8}")
         self.effects.update(effect for effect, part in EFFECTS.items() if part in text)
-        self.tracebacks += [f"the {kind} of {host}"] * ("Traceback (most recent call last)" in text)
+        self.tracebacks += [f"the {kind} of {host}"] * (TRACEBACK in text)
         with self._changed:
             self._lines[kind].append(Line(host, text))
             self._changed.notify_all()
