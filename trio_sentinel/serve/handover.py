@@ -13,7 +13,7 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.rules import Standing, can_take_over, has_only_copy
+from trio_sentinel.serve.rules import Standing, can_take_over, has_only_copy, with_waiting_replicas
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import blocked_by_pause
@@ -58,6 +58,8 @@ async def _switch_over(sentinels: Sentinels, conf: ServerConf, log: Log, named: 
     said, limit_s = "", SWITCH_S
     while sentinels.told.named in (None, named):
         standing = await _wait_standing(sentinels)
+        if standing is not None and not any(map(can_take_over, standing.replicas)):
+            standing = with_waiting_replicas(standing, await sentinels.info(conf.here) or {})
         reason = "no sentinel is responding" if standing is None else _reason_against(standing)
         if standing is None or reason:
             log(Level.WARNING, f"Stopping without a switchover: {reason}")

@@ -36,8 +36,6 @@ FORCED_MS: Final = 3000
 MAJORITY_S: Final = 5.0
 """Without a majority for this long, a server starts detached: sentinels with new addresses find each other only on a
 running server."""
-RELINK_S: Final = 10
-"""A replica that reaches its master begins its resynchronisation within this time after losing its link."""
 AWAY_S: Final = 10.0
 """How long a master waits for a replica that stopped together with it."""
 
@@ -66,7 +64,7 @@ class Replica:
     """None: unknown."""
     loading: bool = False
     full_sync: bool = False
-    """Whether it is receiving or loading a snapshot of its master."""
+    """Whether it is receiving or loading a snapshot of its master, or is known to wait for one."""
     reported_offset: int = 0
     """Its offset when a sentinel last asked, if it does not answer itself."""
     drained: bool = False
@@ -249,10 +247,19 @@ def is_in_sync(standing: Standing, replica: Replica) -> bool:
     return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)
 
 
+def with_waiting_replicas(standing: Standing, master_info: Fields) -> Standing:
+    """Only the master knows that a replica waits for its snapshot, behind a sync delay or another child process. It may
+    list that one under another address, so each replica without a link counts."""
+    listed = (text for name, text in master_info.items() if name.removeprefix("slave").isdecimal())
+    if all("state=online" in text for text in listed):
+        return standing
+    return evolve(standing, replicas=tuple(evolve(one, full_sync=not one.linked) for one in standing.replicas))
+
+
 def can_take_over(replica: Replica) -> bool:
     """Whether a replica can take the place of a master that runs, now or in a moment: one that was just started has no
     link yet. One that has had none for long, and is not resynchronising, is not worth a wait without writes."""
-    is_coming = replica.full_sync or replica.loading or (replica.unlinked_s or 0) <= RELINK_S
+    is_coming = replica.full_sync or replica.loading or (replica.unlinked_s or 0) <= SLACK_S
     return replica.is_eligible and (replica.linked or (replica.answers and is_coming))
 
 

@@ -237,6 +237,15 @@ async def test_writes_are_refused_until_a_replica_has_a_link(autojump_clock: Moc
     assert ordered_with == ["0"], "a switchover saves the settings"
 
 
+@pytest.mark.parametrize(("state", "waits"), [("wait_bgsave", True), ("online", False)])
+async def test_a_replica_that_waits_for_its_snapshot_is_waited_for(state, waits, autojump_clock: MockClock) -> None:
+    sentinels = Resynchronising(infos={CONF.here: {"slave0": f"ip=10.0.0.9,port=6379,state={state},offset=0,lag=0"}})
+    sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, linked=False, unlinked_s=60),))
+    with trio.move_on_after(15) as patience:
+        await seconds(sentinels)
+    assert patience.cancelled_caught is waits
+
+
 async def test_a_pause_replaces_the_fence_when_the_time_is_up(autojump_clock: MockClock) -> None:
     sentinels = Resynchronising(infos={CONF.here: {"role": "master"}})
     with trio.move_on_after(20):
