@@ -277,7 +277,7 @@ def is_stale(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
 
 def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address], gap: Gap) -> int:
     """Redis Sentinel's pause, if no replica has had its link until the master failed, and the quorum had agreed before
-    a failover became possible (49)."""
+    a failover became possible, or its first attempt may have found them too old (49)."""
     cluster, replicas = sentinel.cluster, [sentinel.cluster.servers[address] for address in usable]
     if cluster.extras.confirmations(name):
         return 0
@@ -287,7 +287,10 @@ def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address], gap: Gap)
     agreed = (one for one in cluster.event_log if one.who == sentinel.name and isinstance(one.event, AgreedDown))
     possible_at_ms = max(gap.since_ms + ROUNDING_MS, *(one.started_at_ms + RECONNECT_MS for one in replicas))
     is_late = any(since_ms <= one.at_ms <= possible_at_ms for one in agreed)
-    return 2 * sentinel.engine.state.masters[name].settings.failover_timeout_ms * is_late
+    settings = sentinel.engine.state.masters[name].settings
+    oldest_ms = 9 * settings.down_after_ms - 2 * ROUNDING_MS
+    may_be_old = all(not one.never_linked and _missed_ms(sentinel, name, one) > oldest_ms for one in replicas)
+    return 2 * settings.failover_timeout_ms * (is_late or may_be_old)
 
 
 def _knows(sentinel: SimSentinel, name: str, address: Address) -> bool:

@@ -111,7 +111,17 @@ def _ready_for_stock_at_ms(s: Situation, master: Master) -> Iterator[Millis]:
         if not is_refused and disqualified(s, master, replica, ordered=True, down=True) is None:
             was_silent = observed.came_back_at_ms > 0 and not observed.had_exited
             reached_at_ms = observed.came_back_at_ms + stock_attempts.RECONNECT_MS * was_silent
-            yield max(observed.started_at_ms or 0, observed.loading_changed_at_ms, reached_at_ms)
+            fresh_at_ms = stock_attempts.first_after(s, master, 0) + 1 if _may_be_too_old(s, master, replica) else 0
+            yield max(observed.started_at_ms or 0, observed.loading_changed_at_ms, reached_at_ms, fresh_at_ms)
+
+
+def _may_be_too_old(s: Situation, master: Master, replica: Replica) -> bool:
+    """Whether stock's first attempt may refuse a replica for its age. Each sentinel measures that age a little
+    differently. Stock asks one leader, whereas our retries would ask each, until one finds it below the limit."""
+    observed = s.server(master, replica.address)
+    if observed.master_link_down_ms <= 0 or positions.is_in_sync(s, master, replica):
+        return False
+    return positions.missed_ms(s, master, observed) + positions.LINK_MARGIN_MS > 9 * master.settings.down_after_ms
 
 
 # ---------------------------------------------------------------- the short wait
