@@ -308,6 +308,14 @@ class PauseWriters(Struct, frozen=True):
     """First let the server's relay deliver the replies that it holds."""
 
 
+class TryConnections(Struct, frozen=True):
+    """Open a separate connection to a replica, again and again until that succeeds or the switchover ends. Each attempt
+    is answered by ConnectionTried."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+
+
 class RequestAcks(Struct, frozen=True):
     """REPLCONF GETACK to the target of a switchover, repeated on a separate connection while writes are paused."""
 
@@ -438,6 +446,7 @@ Effect: TypeAlias = (
     | Repoint
     | PauseWriters
     | UnpauseWriters
+    | TryConnections
     | RequestAcks
     | HandOver
     | KillClients

@@ -25,6 +25,7 @@ from trio_sentinel.model.effects import (
     RunReconfigScript,
     SendNotice,
     SetFence,
+    TryConnections,
     UnpauseWriters,
 )
 from trio_sentinel.model.servers import identity, overwrites, role_changes
@@ -47,6 +48,13 @@ def react(s: Situation, event: e.Event, script: str | None) -> Iterator[Effect]:
 
 def _master(s: Situation, event: Any) -> Master:
     return s.state.masters[event.subject.master]
+
+
+def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect]:
+    """The connections are tried during the election, so that they delay nothing."""
+    master = _master(s, event)
+    if master.failover is not None and master.failover.is_careful:
+        yield from (TryConnections(master.link(address)) for address in master.replicas)
 
 
 def _leader_elected(s: Situation, event: e.LeaderElected) -> Iterator[Effect]:
@@ -215,6 +223,7 @@ def _master_switched(s: Situation, event: e.MasterSwitched) -> Iterator[Effect]:
 
 
 REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
+    e.FailoverStarted: _failover_started,
     e.LeaderElected: _leader_elected,
     e.WritersPaused: _writers_paused,
     e.HandoverAnnounced: _handover_announced,

@@ -147,6 +147,11 @@ class Failover(Struct, frozen=True, kw_only=True):
         return self.mode is FailoverMode.COORDINATED
 
     @property
+    def is_careful(self) -> bool:
+        """Whether it is a switchover that protects data and writers. SENTINEL FAILOVER COORDINATED is as in stock."""
+        return self.is_switchover and self.order is not None and not self.order.force
+
+    @property
     def pauses_writers(self) -> bool:
         """Whether writers are paused at the master until a coordinated failover ends."""
         match self.phase:

@@ -192,6 +192,19 @@ def test_a_returned_sentinel_does_not_complete_the_quorum_again_when_another_one
 
 
 @pytest.mark.parametrize("has_bug", [False, True])
+def test_no_retry_promotes_a_replica_that_stock_has_just_found_too_old(has_bug, monkeypatch) -> None:
+    if has_bug:
+        monkeypatch.setattr(waits, "_may_be_too_old", lambda *_: False)
+    assert (verdict_on(day_of(10011034, "default")).lost_ms > 5000) is has_bug
+
+
+@pytest.mark.parametrize("seed", [10010100, 10011377, 10011736])
+def test_a_stopping_master_does_not_hand_over_to_a_replica_behind_a_firewall(seed) -> None:
+    verdict = verdict_on(day_of(seed, "available"), "available")
+    assert (verdict.is_writable, verdict.harms, verdict.broken) == (True, set(), None)
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
 def test_a_stopping_master_accepts_no_writes_that_only_it_would_have(has_bug, monkeypatch) -> None:
     """Its replicas have just begun a long resynchronisation."""
     if has_bug:

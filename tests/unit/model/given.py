@@ -91,6 +91,8 @@ class Server:
     reachable: bool = True
     refuses: bool = True
     """Whether its machine refuses connections where it is not reachable."""
+    accepts_connections: bool = True
+    """Whether a switchover can open a separate one."""
     acknowledges: bool = True
     """Whether its host answers probes."""
     pong: str | None = "PONG"
@@ -466,6 +468,8 @@ class Given:
                     proven = isinstance(partner, PeerScript) and partner.proves
                     return [i.LinkOpened(link, channel, HERE.host, proven)]
                 return [i.LinkLost(link, channel, "refused", refused=partner.refuses)]
+            case fx.TryConnections(link):
+                return [i.ConnectionTried(link, self.servers[link.address].accepts_connections)]
             case fx.ProbeHost(link):
                 return [i.HostProbed(link, is_miss=not self._partner(link).acknowledges)]
             case fx.SendPing(link):

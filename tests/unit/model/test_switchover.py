@@ -65,6 +65,31 @@ def test_the_best_replica_takes_over_where_none_is_named() -> None:
     assert hand_over(kit, R2).one(e.MasterSwitched).new == R2
 
 
+def test_a_replica_that_accepts_no_new_connection_is_passed_over() -> None:
+    kit = ready()
+    kit.servers[R2].info, kit.servers[R2].accepts_connections = replica_info(priority=10), False
+    kit.wait(11_000)
+    heard = order(kit, None)
+    heard.effects += kit.wait(20).effects
+    assert heard.one(fx.HandOver).host == R1.host
+
+
+def test_writes_are_not_paused_for_a_replica_that_accepts_no_new_connection() -> None:
+    kit = ready()
+    kit.servers[R2].accepts_connections = False
+    heard = order(kit)
+    heard.effects += kit.wait(11_000).effects
+    assert not heard.has(fx.PauseWriters)
+    assert f"{R2} accepted no new connection" in error(heard)
+
+
+def test_a_switchover_goes_on_once_the_replica_accepts_a_connection() -> None:
+    kit = ready()
+    kit.servers[R2].accepts_connections = False
+    assert not (order(kit).has(fx.PauseWriters) or kit.wait(3000).has(fx.PauseWriters))
+    assert kit.hear(i.ConnectionTried(ServerLink(NAME, R2), True)).has(fx.PauseWriters)
+
+
 def chosen(kit: Given, *, ran_s: dict[Address, int], lag: dict[Address, int] | None = None) -> Address:
     """Who takes over when the replicas have run for so long, and are so many bytes behind."""
     written = 10**9

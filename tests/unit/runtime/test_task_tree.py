@@ -51,6 +51,7 @@ async def test_the_documented_task_tree_is_the_real_one(tmp_path: Path, mock_clo
             bridge.converse(fx.ReadUsers(master.link()))
             bridge.converse(fx.ProbeRelay(master.link(), master.address.port))
             bridge.converse(fx.Introduce(peer, address, replace(HELLO, master="orders")))
+            bridge.converse(fx.TryConnections(master.link()))
             bridge.converse(fx.RequestAcks(master.link(), 10))
             bridge.converse(fx.PauseWriters(master.link(), 10, everybody=True))
             await wait_all_tasks_blocked()

@@ -29,7 +29,7 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import NEVER_MS, lag_bytes
 from trio_sentinel.model.reasons.reason import Reason
-from trio_sentinel.model.servers import identity, overwrites, role_changes
+from trio_sentinel.model.servers import connectivity, identity, overwrites, role_changes
 from trio_sentinel.model.servers.data import evidence, restarts, waits
 from trio_sentinel.model.servers.data.ranking import Ranking, has_the_only_data, is_ready_soon, replicates_elsewhere
 from trio_sentinel.model.servers.durable import fence, lockout, membership
@@ -179,6 +179,8 @@ def _can_wait(s: Situation, master: Master, failover: Failover, ranking: Ranking
     if chosen is None or chosen in refused:
         return any(is_ready_soon(s, master, one, why) for one, why in refused.items() if to in (None, one))
     if chosen in awaited_info(s, master, failover):
+        return True
+    if failover.is_careful and not connectivity.has_just_connected(s, master, chosen):
         return True
     settling = s.now_ms - failover.phase_since_ms < SETTLING_MS
     return settling and any(_is_connecting(s, master, replica) for replica in master.replicas.values())

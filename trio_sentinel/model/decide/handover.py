@@ -14,7 +14,7 @@ from trio_sentinel.model.events import Abort, CandidatePrepared, Event, MasterDe
 from trio_sentinel.model.observations import lag_bytes
 from trio_sentinel.model.reasons.reason import Reason, size, told_of
 from trio_sentinel.model.records.title import Title
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import connectivity, identity
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, Master, SelectingReplica, SendingPromotion, WaitingForPromotion
@@ -53,16 +53,16 @@ def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPr
     if master.o_down or (is_replica and not _may_be_outdated(s, master, failover)):
         yield abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
     elif left_ms < HANDOVER_MIN_MS:
-        why = _why_not_pause(s, master, phase.candidate) if _is_careful(failover) else ""
+        why = _why_not_pause(s, master, phase.candidate) if failover.is_careful else ""
         yield abort(
             s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it", timed_out=True
         )
     elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
         return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
-    elif _is_careful(failover) and (risks := _risks_before_handover(s, master, phase)):
+    elif failover.is_careful and (risks := _risks_before_handover(s, master, phase)):
         yield abort(s, master, Abort.NO_GOOD_REPLICA, told_of(phase.candidate, risks[0]))
     elif phase.paused_at_ms is None:
-        if _is_careful(failover) and _why_not_pause(s, master, phase.candidate):
+        if failover.is_careful and _why_not_pause(s, master, phase.candidate):
             return
         if _needs_preparing(s, master, phase):
             yield from _prepare(s, master, phase.candidate)
@@ -108,9 +108,9 @@ def _order_handover(
     waited, has_all = s.now_ms - paused_at_ms >= CATCH_UP_MS, _has_caught_up(s, master, phase)
     if master.s_down or s.now_ms - (s.server(master).info_at_ms or 0) > ANSWERED_MS:
         return  # in a partition, FAILOVER would arrive whenever that heals, even in the middle of a real failover
-    if _is_careful(failover) and has_all and (missing := comparison.missing_keys(s, master, phase.candidate)):
+    if failover.is_careful and has_all and (missing := comparison.missing_keys(s, master, phase.candidate)):
         yield abort(s, master, Abort.NO_GOOD_REPLICA, f"{told_of(phase.candidate, missing)}. {missing.hint}")
-    elif _is_careful(failover) and waited and (why := _too_far_behind(s, master, phase.candidate)):
+    elif failover.is_careful and waited and (why := _too_far_behind(s, master, phase.candidate)):
         yield abort(s, master, Abort.MASTER_TIMEOUT, why)
     elif not (has_all or waited or s.server(master).writers_paused is False):
         return
@@ -174,18 +174,15 @@ def gave_up(s: Situation, master: Master, failover: Failover, phase: WaitingForP
 def awaits_catching_up(master: Master) -> bool:
     """Whether a switchover has yet to pause the writers, which it does when the replica has nearly caught up."""
     running = master.failover
-    if running is None or not _is_careful(running) or running.pauses_writers:
+    if running is None or not running.is_careful or running.pauses_writers:
         return False
     return isinstance(running.phase, SelectingReplica | SendingPromotion)
 
 
-def _is_careful(failover: Failover) -> bool:
-    """Whether it is a switchover that protects data and writers. SENTINEL FAILOVER COORDINATED works as in stock."""
-    return failover.is_switchover and failover.order is not None and not failover.order.force
-
-
 def _why_not_pause(s: Situation, master: Master, address: Address) -> str:
     """Why writers would wait too long for this replica; empty if they would not."""
+    if not connectivity.has_just_connected(s, master, address):
+        return f"{address} accepted no new connection from this sentinel"
     if s.now_ms - (s.server(master).info_at_ms or 0) > FRESH_OFFSET_MS:
         return "it did not report its offset"
     return _too_far_behind(s, master, address)

@@ -2,6 +2,9 @@
 
 As a durable master, such a server would get no replica. The sentinel on its own host passes no firewall, so the others
 tell it. One report is enough, because it only decides between replicas that could both be promoted.
+
+A switchover depends on new connections in every mode: the master opens one to hand over, and the promotion closes those
+of the sentinels. So its leader first opens one itself.
 """
 
 from __future__ import annotations
@@ -15,6 +18,9 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 
 MOST_FAILURES: Final = 2
+TRIAL_MS: Final = 1500
+"""How long a switchover's first connection may take before other replicas are preferred. TCP resends after a second."""
+TRIAL_GAP_MS: Final = 500
 
 
 def unconnectable(s: Situation, master: Master) -> tuple[Address, ...]:
@@ -29,6 +35,12 @@ def is_unconnectable(s: Situation, master: Master, address: Address) -> bool:
         return False
     is_found_here = any(s.state.same_address(one, address) for one in unconnectable(s, master))
     return is_found_here or bool(s.peers_listing(master, address, lambda report: report.unconnectable))
+
+
+def has_just_connected(s: Situation, master: Master, address: Address) -> bool:
+    """Whether the server has accepted a connection of this sentinel since the running failover began."""
+    observed, began_ms = s.server(master, address), s.observations.masters[master.name].attempted_at_ms or 0
+    return max(observed.durability.connected_at_ms, observed.command.opened_at_ms or 0) >= began_ms
 
 
 def problems(s: Situation, master: Master, address: Address) -> Iterator[Reason]:

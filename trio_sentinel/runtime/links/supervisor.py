@@ -3,7 +3,7 @@ child scope:
 
     probing     the links to the master and its replicas; permission checks; user lists; relay probes; salvages
     gossip      the links to the other sentinels, shared between masters; introductions
-    failover    one per attempt, cancelled when the attempt ends: handovers, draining a relay, and logging
+    failover    one per attempt, cancelled when it ends: connection trials, handovers, draining a relay, and logging
 
 Links need no tasks, because the link reactor serves them. A short conversation (`conversation.py`) is a task in one of
 these scopes. The model starts it, and receives its result as an input.
@@ -28,11 +28,13 @@ from trio_sentinel.model.effects import (
     ReadUsers,
     Repoint,
     RequestAcks,
+    TryConnections,
 )
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
 from trio_sentinel.runtime.links.acknowledgements import request_acknowledgements
+from trio_sentinel.runtime.links.connection_trial import try_connections
 from trio_sentinel.runtime.links.legacy_handover import LegacyHandover
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.peers import Prover, introduce
@@ -50,7 +52,7 @@ MAX_INTRODUCTIONS: Final = 64
 SALVAGE_THREADS: Final = 4
 
 ConversationEffect: TypeAlias = (
-    CheckPermissions | ReadUsers | ProbeRelay | Introduce | PauseWriters | RequestAcks | Repoint
+    CheckPermissions | ReadUsers | ProbeRelay | Introduce | TryConnections | PauseWriters | RequestAcks | Repoint
 )
 
 
@@ -146,6 +148,10 @@ class Supervisors:
                 supervisor.probing.start(f"relay probe of {link.address}", probe_relay, self._model, link, relay)
             case Introduce():
                 supervisor.gossip.start(f"introduction to {effect.address}", self._introduce, effect)
+            case TryConnections(link):
+                if (attempt := self._current_attempt(name)) is not None:
+                    task, connect = f"connection trial of {link.address}", partial(self._links.connect, link)
+                    attempt.scope.start(task, try_connections, self._model, link, connect)
             case PauseWriters(link, drains_relay=True):
                 if (attempt := self._current_attempt(name)) is not None:
                     attempt.scope.start(f"relay drain of {link.address}", self._drain_and_pause, effect)

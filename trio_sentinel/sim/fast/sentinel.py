@@ -13,6 +13,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import NOTHING, Engine, Outcome
 from trio_sentinel.model.events import DataLossAssessed, MasterSwitched
+from trio_sentinel.model.servers.connectivity import TRIAL_GAP_MS, TRIAL_MS
 from trio_sentinel.model.servers.data.power_failures import RECHECK_PERIODS
 from trio_sentinel.model.servers.relays import FAILING_MS
 from trio_sentinel.model.settings import PeerRules
@@ -627,6 +628,23 @@ class SimSentinel:
         if connection is not None and (not opens or observed.durability.failed_connections):
             self.world.after(0, self.hear, connection, i.ConnectionTried(effect.link, opens))
 
+    def _try_connections(self, effect: fx.TryConnections) -> None:
+        master = self.engine.state.masters[effect.link.master]
+        if master.failover is not None:
+            self._try_once(effect.link, master.failover.epoch, self.life)
+
+    def _try_once(self, link: ServerLink, epoch: Epoch, life: int) -> None:
+        master = self.engine.state.masters.get(link.master) if self.up and life == self.life else None
+        if master is None or master.failover is None or master.failover.epoch != epoch:
+            return
+        here, there, connection = self.address.host, link.address.host, self.commands.get(link)
+        opens = self.network.opens(here, there) and self.network.connects(here, there)
+        took_ms = 0 if opens or (here, there) in self.network.rejecting else TRIAL_MS
+        if connection is not None:
+            self.world.after(took_ms, self.hear, connection, i.ConnectionTried(link, opens))
+        if not opens:
+            self.world.after(took_ms + TRIAL_GAP_MS, self._try_once, link, epoch, life)
+
     def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
@@ -780,6 +798,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
     fx.ReadUsers: SimSentinel._try_connection,
+    fx.TryConnections: SimSentinel._try_connections,
     fx.ProbeRelay: SimSentinel._probe_relay,
     fx.ProbeHost: SimSentinel._probe_host,
     fx.CheckPermissions: SimSentinel._try_orders,

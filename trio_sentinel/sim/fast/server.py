@@ -469,7 +469,8 @@ class FakeServer(Node):
     def _hand_over_step(self, replica: FakeServer, life: int, forced: bool) -> None:
         if not self.handing_over or life != self.life or not self.up:
             return
-        ready = replica.responds and replica.link_up and replica._reaches_master()
+        connects = self.network.opens(self.address.host, replica.address.host)  # for PSYNC FAILOVER
+        ready = connects and replica.responds and replica.link_up and replica._reaches_master()
         late = self.world.now_ms >= self.handover_until_ms
         level = (forced and late) or (replica.replid, replica.stream.offset) == (self.replid, self.stream.offset)
         if self.frozen or not (ready and level):

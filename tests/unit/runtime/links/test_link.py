@@ -844,6 +844,7 @@ def test_every_effect_about_a_link_opens_closes_or_sends_something() -> None:
         fx.CheckPermissions,
         fx.ReadUsers,
         fx.ProbeRelay,
+        fx.TryConnections,
         fx.RequestAcks,
         fx.ProbeHost,
         *server_commands.ORDERS,

@@ -23,15 +23,16 @@ from trio_sentinel.model.state import Master
 RETRY_MS: Final = 2000
 
 
-def tried(s: Situation, heard: ConnectionTried) -> None:
+def tried(s: Situation, heard: ConnectionTried) -> tuple[str, ...] | None:
     """A failure is checked again with the next INFO, because one can be a lost packet."""
     if (observed := s.observations.servers.get(heard.link)) is None:
-        return
+        return None
     known = observed.durability
     if heard.has_connected:
-        known.failed_connections = 0
+        known.failed_connections, known.connected_at_ms = 0, s.now_ms
     elif observed.command.open:
         known.failed_connections, observed.users_due_ms = known.failed_connections + 1, s.now_ms + RETRY_MS
+    return None if s.state.masters[observed.master].failover is None else observed.masters
 
 
 def reconnect(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:

@@ -310,6 +310,8 @@ def rank(
         else:
             key = _rank_of(s, master, replica, timeline)._replace(strands=strands[replica.address])
             key = key._replace(no_successor=bool(successors) and replica.address not in successors)
+            if moved and s.server(master, replica.address).durability.failed_connections:
+                key = key._replace(unconnectable=True)
             ranks[replica.address] = key._replace(priority=0) if rescue else key
     if not ranks:
         return Ranking(None, refused, {})
