@@ -231,6 +231,37 @@ def test_replicas_reconnect_after_a_firewall_has_forgotten_their_links(durable: 
     assert {one.address for one in happened(made, e.ReplicaReconnected)} == {one.address for one in replicas}
 
 
+def restart_master_behind_a_forgetful_firewall(made: Deployment, *, empty: bool) -> None:
+    first = servers(made)[0]
+    made.cluster.network.forget_connections(first.address.host)
+    made.kill(first.address)
+    made.restart(first.address, empty=empty)
+
+
+def test_replicas_reconnect_whose_links_have_outlasted_the_master_process() -> None:
+    made = deployment()
+    first, *replicas = servers(made)
+    first.disk.mode = Persistence.AOF
+    restart_master_behind_a_forgetful_firewall(made, empty=False)
+    made.advance(20)
+    write = made.write(first.address)
+    made.advance(1)
+    assert master(made) is first
+    assert all(replica.has(write) for replica in replicas)
+
+
+def test_such_a_link_is_kept_while_the_replica_may_have_to_replace_the_master() -> None:
+    made = deployment()
+    first, *replicas = servers(made)
+    for replica in replicas:
+        replica.priority = 0  # so the master is not marked as down
+    write = made.write(first.address)
+    made.advance(11)
+    restart_master_behind_a_forgetful_firewall(made, empty=True)
+    made.advance(18)
+    assert all(replica.has(write) for replica in replicas)
+
+
 @pytest.mark.long
 @both_modes
 @pytest.mark.parametrize("stalled", [0, 1])

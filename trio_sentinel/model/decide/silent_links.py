@@ -31,7 +31,7 @@ def hear_info(s: Situation, master: Master, replica: Replica) -> Iterator[Event]
     link = observed.silent_link
     if link is None or link.offset is None or s.now_ms - link.since_ms < SILENT_MS:
         return
-    assert observed.master_link_up and link.offset < link.master_offset
+    assert observed.master_link_up and (link.offset < link.master_offset or observed.replid != at_master.replid)
     is_confirmed = at_master.info_asked_at_ms >= link.since_ms + ACKNOWLEDGED_MS
     is_calm = s.is_healthy(master) and master.failover is None and pause_of(s, master) is None
     are_ours = identity.is_ours(observed) and identity.is_ours(at_master)

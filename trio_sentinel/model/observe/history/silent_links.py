@@ -36,11 +36,18 @@ def note_replica(s: Situation, master: Master, replica: ServerObservation, link:
     """A replica that the master does not hear has sent INFO. Note since when it has lacked the same part of the stream,
     and ask the master again."""
     at_master = s.server(master)
-    is_linked = replica.master_link_up and s.follows(replica, master.address) and replica.replid == at_master.replid
-    if not is_linked or replica.repl_offset >= link.master_offset:
+    is_linked = replica.master_link_up and s.follows(replica, master.address)
+    is_behind = replica.replid == at_master.replid and replica.repl_offset < link.master_offset
+    if not (is_linked and (is_behind or _is_on_earlier_stream(s, master, replica))):
         replica.silent_link = None
     elif link.offset != replica.repl_offset or s.now_ms - replica.info_asked_at_ms > ACKNOWLEDGED_MS:
         link.offset, link.since_ms = replica.repl_offset, s.now_ms
     elif at_master.info_asked_at_ms < link.since_ms + ACKNOWLEDGED_MS <= s.now_ms:
         at_master.polling.make_due()
         s.due_sooner.append(at_master)
+
+
+def _is_on_earlier_stream(s: Situation, master: Master, replica: ServerObservation) -> bool:
+    """Whether a replica has a replication ID that the master has left. A link outlasts the master's process if no reset
+    arrives. The new ID must be in the ledger: until then, the replica may have to replace the restarted master."""
+    return master.ledger.newest == s.server(master).replid and replica.replid in master.ledger.replids[:-1]
