@@ -251,6 +251,19 @@ def test_promotion_that_is_not_seen_in_time_is_given_up(forced: bool) -> None:
     assert kit.wait(1).one(e.FailoverAborted).reason is e.Abort.REPLICA_TIMEOUT
 
 
+def test_a_forced_promotion_that_is_lost_with_its_connection_is_aborted_and_not_repeated() -> None:
+    kit = given(replicas=1)
+    kit.failover()
+    kit.wait(10)
+    sent = next(event for event in kit.log if isinstance(event, e.PromotionSent))
+    kit.lose(R1)
+    kit.find(R1)
+    early, late = kit.wait_until(sent.at_ms + PROMOTION_MS - 1), kit.wait(1100)
+    assert not early.has(e.FailoverAborted), "the command may still arrive"
+    assert "lost with its connection" in late.one(e.FailoverAborted).why
+    assert not (early.has(fx.Promote) or late.has(fx.Promote))
+
+
 def test_a_candidate_that_dies_is_given_up_sooner() -> None:
     kit = given(lag_bytes=0)
     kit.elected()

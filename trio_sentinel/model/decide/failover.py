@@ -254,6 +254,8 @@ def _await_promotion(s: Situation, master: Master, failover: Failover, phase: Wa
         yield abort(s, master, Abort.REPLICA_TIMEOUT, timed_out=is_slow)
     elif failover.mode is FailoverMode.AUTOMATIC and _is_overtaken(s, master, failover, phase.candidate):
         yield abort(s, master, Abort.REPLICA_TIMEOUT, "an earlier promotion has succeeded")
+    elif failover.mode is not FailoverMode.COORDINATED and _was_lost(s, master, failover, phase.candidate):
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, f"the command to {phase.candidate} was lost with its connection")
     elif (
         failover.mode is FailoverMode.COORDINATED and not phase.demoted and handover.gave_up(s, master, failover, phase)
     ):
@@ -266,6 +268,15 @@ def _lost_at_ms(s: Situation, master: Master, failover: Failover, candidate: Add
     if observed.silent_since_ms is None or not is_urgent(master, failover):
         return NEVER_MS
     return max(observed.silent_since_ms + s.limit_ms(master, LOST_MS), role_changes.busy_until_ms(s, master, observed))
+
+
+def _was_lost(s: Situation, master: Master, failover: Failover, candidate: Address) -> bool:
+    """Whether the connection that carried the promotion has ended, and the candidate is still a replica when it would
+    have obeyed. The command is not repeated: the master may have accepted writes since the choice."""
+    observed, sent_at_ms = s.server(master, candidate), failover.phase_since_ms
+    reopened_at_ms, obeyed_at_ms = observed.command.opened_at_ms or 0, sent_at_ms + role_changes.PROMOTION_MS
+    is_current = observed.identified and observed.info_asked_at_ms >= max(reopened_at_ms, obeyed_at_ms)
+    return reopened_at_ms > sent_at_ms and is_current and master.replicas[candidate].role is Role.REPLICA
 
 
 def _is_overtaken(s: Situation, master: Master, failover: Failover, candidate: Address) -> bool:
