@@ -275,13 +275,20 @@ def is_stale(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
     return _missed_ms(sentinel, name, replica) > limit_ms and not sentinel.cluster.extras.confirmations(name)
 
 
+def _has_missed_the_end(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
+    """Whether a replica had no link when the master failed. A link to an earlier process of the master is none."""
+    master = sentinel.cluster.servers.get(sentinel.engine.state.masters[name].address)
+    is_left_behind = master is not None and master.master is None and replica.replid != master.replid
+    return replica.never_linked or is_left_behind or _missed_ms(sentinel, name, replica) > 2 * ROUNDING_MS
+
+
 def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address], gap: Gap) -> int:
     """Redis Sentinel's pause, if no replica has had its link until the master failed, and the quorum had agreed before
     a failover became possible, or its first attempt may have found them too old (49)."""
     cluster, replicas = sentinel.cluster, [sentinel.cluster.servers[address] for address in usable]
     if cluster.extras.confirmations(name):
         return 0
-    if not all(one.never_linked or _missed_ms(sentinel, name, one) > 2 * ROUNDING_MS for one in replicas):
+    if not all(_has_missed_the_end(sentinel, name, one) for one in replicas):
         return 0
     since_ms = watches_since_ms(cluster, sentinel, name)
     agreed = (one for one in cluster.event_log if one.who == sentinel.name and isinstance(one.event, AgreedDown))
