@@ -3,7 +3,7 @@
 import pytest
 from attrs import evolve
 
-from tests.sim.days.scripted import fault, verdict_on
+from tests.sim.days.scripted import fault, sides, verdict_on
 from tests.tools.audit.own_days import ALL, BROKEN_LINK, DAYS, MASTER, REPLICA, REPLICAS, cache, day
 from trio_sentinel.model.events import DataLossAssessed, FailoverStarted
 from trio_sentinel.model.observe.probes import stranded_clients
@@ -196,6 +196,19 @@ def test_no_retry_promotes_a_replica_that_stock_has_just_found_too_old(has_bug, 
     if has_bug:
         monkeypatch.setattr(waits, "_may_be_too_old", lambda *_: False)
     assert (verdict_on(day_of(10011034, "default")).lost_ms > 5000) is has_bug
+
+
+def test_a_sentinel_that_missed_a_failover_does_not_take_the_new_master_for_wiped() -> None:
+    """That cache is only partitioned, and the only other server is empty."""
+    ours, stock = sides(day_of(10011159, "default"))
+    assert ours.is_writable and stock.gone_at_ms and not ours.gone_at_ms
+
+
+def test_replicas_whose_links_led_to_the_masters_earlier_process_wait_for_stocks_next_attempt() -> None:
+    """The master has returned during an election, accepted writes, and died before they reconnected."""
+    verdict = verdict_on(evolve(day_of(10030865, "available"), variant=2), "available")
+    assert (verdict.is_writable, verdict.broken) == (True, None)
+    assert verdict.ours_ms > 2 * 50_000
 
 
 @pytest.mark.parametrize("seed", [10010100, 10011377, 10011736])

@@ -251,6 +251,7 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
         master = s.state.masters[event.subject.master]
         if event.old in timer.servers:
             timer.servers[event.old].replaced = Replaced(s.now_ms)
+        s.server(master).was_up_at_kill = False  # it has been promoted since, so it did not fail with this sentinel
         if event.by is None:
             lineage.adopt(s, master, event.new)
         else:
