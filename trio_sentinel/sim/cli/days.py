@@ -20,6 +20,7 @@ from trio_sentinel.sim.days.side import Outcome
 from trio_sentinel.sim.days.verdict import (
     LOSS_MS,
     MARGIN_MS,
+    SPLIT_BRAIN,
     VARIANTS,
     Harm,
     Protection,
@@ -45,7 +46,8 @@ def _has_failed(verdict: Verdict) -> bool:
 def _text(verdict: Verdict) -> str:
     if verdict.is_finding:
         also = "" if verdict.broken is None else f"; {verdict.broken}"
-        return f"only Redis Sentinel is writable again after {verdict.faults}: {verdict.cause}{also}"
+        cause = SPLIT_BRAIN if verdict.has_split_brain else verdict.cause
+        return f"only Redis Sentinel is writable again after {verdict.faults}: {cause}{also}"
     if Harm.LOSS in verdict.repeated and verdict.broken is None:
         return f"only Redis Sentinel keeps the writes of {_seconds(verdict.lost_ms)}"
     return verdict.broken or "no finding"

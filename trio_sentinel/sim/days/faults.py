@@ -30,8 +30,10 @@ BOOT_SPREAD_MS: Final = 2000
 
 
 def named_master(cluster: Cluster) -> FakeServer:
-    """The server in the newest configuration that any sentinel has."""
-    views = cluster.watching(NAME).values()
+    """The server in the newest configuration of a running sentinel, or of any if none runs. A sentinel that is off
+    may be the only one with its configuration, and the others then go on with an older one."""
+    watching = cluster.watching(NAME)
+    views = [view for sentinel, view in watching.items() if sentinel.up] or watching.values()
     newest = max(views, key=lambda view: (view.config_epoch, view.current_address != view.address))
     return cluster.servers[newest.current_address]
 

@@ -63,6 +63,8 @@ class Outcome:
     ended_at_ms: int
     is_writable: bool
     """Whether the client writes to the named master at the end."""
+    has_split_brain: bool
+    """Whether the named master accepts writes at the end, but the client writes to one in a minority partition."""
     faults_left: int
     """How many still wait for a master."""
     served_at_ms: tuple[int, ...]
@@ -206,10 +208,18 @@ class Side:
     @property
     def is_writable(self) -> bool:
         """Whether the client writes to the named master."""
-        return self._has_written(OUTAGE_MS)
+        return self._has_written(named_master(self.cluster), OUTAGE_MS)
 
-    def _has_written(self, length_ms: int) -> bool:
-        master, later_ms = named_master(self.cluster), self.world.now_ms
+    @property
+    def has_split_brain(self) -> bool:
+        """As in `Outcome`."""
+        truth = GroundTruth(self.cluster)
+        partitioned = (one for one in self.cluster.servers.values() if one.runs and not is_reachable(truth, one))
+        is_served = self.schedule.has_master() and named_master(self.cluster).accepts_writes
+        return is_served and any(self._has_written(one, OUTAGE_MS) for one in partitioned)
+
+    def _has_written(self, master: FakeServer, length_ms: int) -> bool:
+        later_ms = self.world.now_ms
         for one in reversed(self.client.writes):
             if one.server is not master or later_ms - one.write.at_ms > OUTAGE_MS:
                 break
@@ -222,7 +232,8 @@ class Side:
         """Whether writes succeed, and no fault is left that could end that."""
         if self.schedule.to_come or self.quiet_ms < max(self.options.down_after_ms, STABLE_MS) + NOTICED_MS:
             return False
-        return self.schedule.has_master() and self._has_written(STABLE_MS + 4 * self.day.fsync_ms)
+        stable_ms = STABLE_MS + 4 * self.day.fsync_ms
+        return self.schedule.has_master() and self._has_written(named_master(self.cluster), stable_ms)
 
     @property
     def is_idle(self) -> bool:
@@ -282,6 +293,7 @@ class Side:
             report=report,
             ended_at_ms=self.world.now_ms,
             is_writable=self.is_writable,
+            has_split_brain=self.has_split_brain,
             faults_left=len(self.schedule.to_come),
             served_at_ms=(self._began_ms, *(one.at_ms for one in served)),
             confirmed_at_ms=(self._began_ms, *(one.at_ms for one in confirmed)),

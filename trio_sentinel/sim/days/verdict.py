@@ -12,7 +12,7 @@ from attrs import evolve, frozen
 
 from trio_sentinel.sim.days.client import WRITE_MS
 from trio_sentinel.sim.days.common import day_of
-from trio_sentinel.sim.days.day import Day, SetUp
+from trio_sentinel.sim.days.day import Day, Kind, SetUp
 from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, STEP_MS, Outcome, Side, Wait
 from trio_sentinel.sim.search.report import past_findings
 from trio_sentinel.sim.search.soaks import without_collector
@@ -28,6 +28,8 @@ FAR_OLDER_MS: Final = 10_000
 """A dataset that lacks the writes of this long is stale. A power failure loses those of about a second."""
 REPLACED_MS: Final = 30_000
 """If no finding is possible, our side gets this long to recover, besides `down-after-milliseconds`."""
+SPLIT_BRAIN: Final = "the client stays on a master in a minority partition"
+"""The group of a finding in which the majority has a master. Only a fence would end that (docs/durability.md)."""
 
 
 class Protection(enum.Enum):
@@ -36,6 +38,7 @@ class Protection(enum.Enum):
     DATASET = "a dataset"
     CONFIRMED = "a confirmed write"
     FENCE = "the fence"
+    SILENT_HOST = "a silent host's memory"
 
 
 class Harm(enum.Enum):
@@ -64,6 +67,8 @@ class Verdict:
     is_writable: bool
     is_stock_writable: bool
     """At the end of the day. For stock, that counts only if it has met all faults that our side has."""
+    has_split_brain: bool = False
+    """On our side, as in `Outcome`."""
     protection: Protection | None
     faults: str
     cause: str
@@ -108,7 +113,9 @@ class Verdict:
             return self.broken_group
         if Harm.LOSS in self.repeated:
             return WORSE_DATA
-        return OUTAGE if self.is_finding else self.broken_group or (self.broken and "an error with Redis Sentinel")
+        if self.is_finding:
+            return SPLIT_BRAIN if self.has_split_brain else OUTAGE
+        return self.broken_group or (self.broken and "an error with Redis Sentinel")
 
     @property
     def is_slower(self) -> bool:
@@ -131,7 +138,10 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
     def play(variant: int) -> Verdict:
         varied = evolve(day, variant=variant)
         stock = play_stock(varied, set_up)
-        return judge(set_up, play_ours(varied, set_up, stock), stock)
+        its = judge(set_up, play_ours(varied, set_up, stock), stock)
+        if its.is_finding and _twin_keeps_dataset(varied, set_up, stock):
+            return evolve(its, protection=Protection.SILENT_HOST)
+        return its
 
     verdict = play(0)
     harms, broken, group = verdict.harms, verdict.broken, verdict.broken_group
@@ -142,6 +152,20 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
             broken = broken or (again.broken and f"in variant {variant}: {again.broken}")
             group = group if group in STOPPING else again.broken_group or group
     return evolve(verdict, repeated=harms, broken=broken, broken_group=group)
+
+
+def _twin_keeps_dataset(day: Day, set_up: SetUp, stock: Outcome) -> bool:
+    """No sentinel can tell a dead host from a partitioned one. So play our side again, with each dead host partitioned
+    for as long as a day waits. Returns whether its master then has a dataset that stock has given up."""
+    faults = tuple(
+        evolve(one, kind=Kind.PARTITION, length_ms=day.patience_ms) if one.kind is Kind.DEATH else one
+        for one in day.faults
+    )
+    if faults == day.faults:
+        return False
+    with past_findings():
+        twin = Side(evolve(day, faults=faults), set_up).play(lambda side: side.is_settled)
+    return twin.is_writable and _saved_ms(twin.kept_at_ms, stock.lost_at_ms) >= FAR_OLDER_MS
 
 
 def repeated(harms: frozenset[Harm], again: frozenset[Harm]) -> frozenset[Harm]:
@@ -182,6 +206,7 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
         stock_ms=length_ms(stock_outages),
         is_writable=ours.is_writable,
         is_stock_writable=stock.is_writable and stock.faults_left <= ours.faults_left,
+        has_split_brain=ours.has_split_brain,
         protection=_protection(ours, stock, until_ms),
         faults=faults,
         cause=cause,
