@@ -72,6 +72,15 @@ class Site(Deployment):
         return [one.code for one in report(self, "s3").problems]
 
 
+def step_until(site: Site, condition) -> None:
+    """Stops in the first millisecond in which it holds."""
+    for _ in range(10_000):
+        if condition():
+            return
+        site.advance(0.001)
+    raise TimeoutError
+
+
 def trust_any_sentinel(monkeypatch) -> None:
     """The injected bug: the server that one sentinel names starts as the master."""
 
@@ -615,6 +624,41 @@ def test_a_master_is_reported_although_a_failover_of_another_one_displaces_it() 
     site.advance(30)
     assert site.is_lost(site.written)
     assert reports_on_the_third_host(site)
+
+
+def crash_just_after_catching_up(partition_s: float) -> Site:
+    """A partition begins between a replica's link and the check of serve. When it heals, the replica catches up, and
+    crashes. Then the master's host is rebuilt, and only that replica has the last write."""
+    site = Site(1)
+    site.failover("s1", coordinated=True)
+    other, *replicas = servers(site)
+    step_until(site, lambda: any(one.link_up and one.master != other.address for one in replicas))
+    master, ahead = sorted(replicas, key=lambda one: one.master is not None)
+    site.cluster.cut.add((master.address.host, ahead.address.host))
+    site.advance(3)
+    for name in site.sentinels:  # they would close the silent link
+        site.kill(name)
+    site.advance(partition_s - 3)
+    site.written = master.write()
+    site.kill(other.address)
+    site.cluster.cut.clear()
+    step_until(site, lambda: ahead.has_on_disk(site.written))
+    site.kill(ahead.address)
+    site.kill(master.address, power=True)
+    for one in (ahead, other, master):
+        site.restart(one.address, empty=one is master)
+    for name in site.sentinels:
+        site.restart(name)
+    site.advance(60)
+    return site
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a replica can have a master's data without its provenance")
+def test_a_replica_follows_one_that_has_more_data_but_never_read_the_provenance_of_their_master() -> None:
+    """If the crash precedes the next check, the promotion looks like a branch to the other replica."""
+    for partition_s in (6.5, 6.75, 6.25, 7):  # serve checks once a second
+        site = crash_just_after_catching_up(partition_s)
+        assert "data-conflict" not in site.problems()
 
 
 @pytest.mark.parametrize("has_bug", [False, True])
