@@ -249,9 +249,9 @@ def is_in_sync(standing: Standing, replica: Replica) -> bool:
 
 def with_waiting_replicas(standing: Standing, master_info: Fields) -> Standing:
     """Only the master knows that a replica waits for its snapshot, behind a sync delay or another child process. It may
-    list that one under another address, so each replica without a link counts."""
+    list that one under another address, so each replica without a link counts. A backup tool is listed with port 0."""
     listed = (text for name, text in master_info.items() if name.removeprefix("slave").isdecimal())
-    if all("state=online" in text for text in listed):
+    if all(",state=online" in text or ",port=0," in text for text in listed):
         return standing
     return evolve(standing, replicas=tuple(evolve(one, full_sync=not one.linked) for one in standing.replicas))
 

@@ -237,9 +237,12 @@ async def test_writes_are_refused_until_a_replica_has_a_link(autojump_clock: Moc
     assert ordered_with == ["0"], "a switchover saves the settings"
 
 
-@pytest.mark.parametrize(("state", "waits"), [("wait_bgsave", True), ("online", False)])
-async def test_a_replica_that_waits_for_its_snapshot_is_waited_for(state, waits, autojump_clock: MockClock) -> None:
-    sentinels = Resynchronising(infos={CONF.here: {"slave0": f"ip=10.0.0.9,port=6379,state={state},offset=0,lag=0"}})
+@pytest.mark.parametrize(
+    ("listed", "waits"),
+    [("port=6379,state=wait_bgsave", True), ("port=6379,state=online", False), ("port=0,state=wait_bgsave", False)],
+)
+async def test_a_replica_that_waits_for_its_snapshot_is_waited_for(listed, waits, autojump_clock: MockClock) -> None:
+    sentinels = Resynchronising(infos={CONF.here: {"slave0": f"ip=10.0.0.9,{listed},offset=0,lag=0"}})
     sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, linked=False, unlinked_s=60),))
     with trio.move_on_after(15) as patience:
         await seconds(sentinels)
