@@ -44,6 +44,12 @@ RETURNS_EMPTY_AT_THE_ATTEMPT = day(
     persistence=("none",),
 )
 RETURNS_EMPTY_AFTER_THE_ATTEMPT = day(
+    fault(Kind.POWER_FAILURE, REPLICA, 1, 122),
+    fault(Kind.STOP, MASTER, 111, 36, saves=True),
+    replicas=1,
+    persistence=("none",),
+)
+OLD_MASTER_RETURNS_EMPTY = day(
     fault(Kind.POWER_FAILURE, MASTER, 6, 47),
     fault(Kind.STOP, MASTER, 32, 100, saves=True),
     replicas=1,
@@ -196,6 +202,12 @@ def test_no_retry_promotes_a_replica_that_stock_has_just_found_too_old(has_bug, 
     if has_bug:
         monkeypatch.setattr(waits, "_may_be_too_old", lambda *_: False)
     assert (verdict_on(day_of(10011034, "default")).lost_ms > 5000) is has_bug
+
+
+@pytest.mark.parametrize("set_up", ["default", "available"])
+def test_an_empty_old_master_does_not_replace_a_cache_that_was_saved(set_up) -> None:
+    verdict = verdict_on(OLD_MASTER_RETURNS_EMPTY.under(set_up), set_up)
+    assert (verdict.is_writable, verdict.harms, verdict.broken) == (True, set(), None)
 
 
 def test_a_sentinel_that_missed_a_failover_does_not_take_the_new_master_for_wiped() -> None:

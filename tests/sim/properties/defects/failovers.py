@@ -269,6 +269,7 @@ def _no_time_limit(patch: Patch) -> None:
     for module in (attempt, failover):
         patch.setattr(module, "ends_ms", lambda s, master, running: NEVER_MS - 1)
     patch.setattr(failover, "_lost_at_ms", lambda s, master, running, candidate: NEVER_MS)
+    patch.setattr(failover, "_was_lost", lambda s, master, running, candidate: False)
     patch.setattr(identity, "run_id_changed", lambda s, master, address, since_ms: False)
 
 
