@@ -142,12 +142,14 @@ async def open_connection(
     endless: bool = False,
     check: Callable[[Connection], Awaitable[None]] | None = None,
     longest: int = MAX_REPLY,
+    on_accepted: Callable[[], None] = lambda: None,
 ) -> AsyncIterator[Connection]:
     """Connect and log in. `check` is called before a password is sent, and may raise NoAnswer. A reply has at most
-    `longest` bytes. Raises NoAnswer, also when the block takes far too long, unless it is `endless`."""
+    `longest` bytes. `on_accepted` is called once the other kernel has accepted the connection, before any handshake.
+    Raises NoAnswer, also when the block takes far too long, unless it is `endless`."""
     stream = None
     with trio.move_on_after(access.timeout_s) as connecting:
-        stream = await _connect(where, access, connecting)
+        stream = await _connect(where, access, connecting, on_accepted)
         try:
             connection = Connection(where, stream, access, connecting, longest)
             if check is not None:
@@ -175,7 +177,9 @@ async def at_once[T, R](ask: Callable[[T], Awaitable[R]], everybody: Iterable[T]
     return [answers[number] for number in range(len(answers))]
 
 
-async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> trio.abc.Stream:
+async def _connect(
+    where: Where, access: Access, scope: trio.CancelScope, on_accepted: Callable[[], None]
+) -> trio.abc.Stream:
     began = trio.current_time()
     try:
         stream: trio.abc.Stream
@@ -184,6 +188,7 @@ async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> tri
         else:
             stream = await trio.open_tcp_stream(where.host, where.port)
             _limit_delivery(stream, access.timeout_s)
+        on_accepted()
         if access.tls is not None and isinstance(where, Address):
             scope.deadline += 3 * (trio.current_time() - began)  # that was a round trip, and TLS needs up to two more
             stream = trio.SSLStream(stream, access.tls, server_hostname=where.host, https_compatible=True)

@@ -12,10 +12,11 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, NamedTuple, NoReturn
 
 import trio
-from attrs import define
+from attrs import Factory, define
 from msgspec.structs import replace
 
 from trio_sentinel.client.access import Access
@@ -39,7 +40,7 @@ from trio_sentinel.wire.replies import ErrorText
 POLL_S: Final = 0.5
 """The interval between two looks at the own server. A master that has just started sends no snapshot for a second."""
 RACE_POLL_S: Final = 0.1
-"""The same without a link. Until the master answers, each look opens a connection, since TCP retries too slowly."""
+"""The same without a link. Until the master accepts one, each look opens a connection, as TCP retries too slowly."""
 RECHECK_S: Final = 1.0
 """A master that has answered is asked again after this time. That doubles up to `LONGEST_RECHECK_S` with a link."""
 LONGEST_RECHECK_S: Final = 60.0
@@ -60,11 +61,13 @@ class Report(NamedTuple):
     """Its replication ID and the one before. Empty if it has not let `serve` read its provenance."""
 
 
-async def ask_master(master: Address, access: Access) -> Report | None:
+async def ask_master(master: Address, access: Access, on_accepted: Callable[[], None] = lambda: None) -> Report | None:
     """None if it does not answer, or is too busy to. One connection shows that the provenance and the IDs are of the
     same process."""
     try:
-        async with open_connection(master, access, resp3=False, longest=FOUND_SERVER) as connection:
+        async with open_connection(
+            master, access, resp3=False, longest=FOUND_SERVER, on_accepted=on_accepted
+        ) as connection:
             text, settings = await connection.ask_all([["INFO"], ["CONFIG", "GET", TITLE_SETTING]])
     except NoAnswer as error:
         return Report() if error.reason.code in WRONG_LOGIN else None
@@ -97,6 +100,8 @@ class _Source:
     """Whether the server's own replication ID has changed since the master's last answer."""
     probe_at_s: float = 0.0
     gap_s: float = RECHECK_S
+    _accepted: set[trio.lowlevel.Task] = Factory(set)
+    """The probes that have a connection, and wait for the master's process."""
 
     @property
     def is_racing(self) -> bool:
@@ -124,7 +129,16 @@ class _Source:
         return True
 
     async def probe(self, access: Access) -> None:
-        if (report := await ask_master(self.address, access)) is None:
+        """A second connection gets no answer sooner than one that was accepted. But each costs the master a TLS
+        handshake, even after its timeout, so ten a second would keep an overloaded master from ever catching up."""
+        if self._accepted:
+            return
+        task = trio.lowlevel.current_task()
+        try:
+            report = await ask_master(self.address, access, partial(self._accepted.add, task))
+        finally:
+            self._accepted.discard(task)
+        if report is None:
             self.has_answered = self.is_allowed = False
         else:
             self.has_answered, self.report = True, report

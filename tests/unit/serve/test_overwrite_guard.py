@@ -111,6 +111,30 @@ async def test_a_denial_does_not_void_a_record_that_is_still_true(site: Site, nu
     assert site.stored == OURS
 
 
+async def test_an_overloaded_master_gets_one_connection_at_a_time(site: Site, nursery, autojump_clock) -> None:
+    await site.run(nursery)
+    site.master.delay_s, site.replica.info["master_link_status"] = 60, "down"
+    open_at_once = set()
+    for _ in range(100):
+        await trio.sleep(0.1)
+        open_at_once.add(len(site.master.streams))
+    assert max(open_at_once) == 1
+
+
+async def test_a_silent_host_is_tried_at_each_look(site: Site, nursery, monkeypatch, autojump_clock) -> None:
+    await site.run(nursery)
+    attempts = []
+
+    async def hang(host, port):
+        attempts.append(host)
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(trio, "open_tcp_stream", hang)
+    site.replica.info["master_link_status"] = "down"
+    await trio.sleep(2.5)
+    assert attempts.count(OTHER.host) >= 20
+
+
 LATER = Provenance(100, 6, "aaaabbbb")
 
 

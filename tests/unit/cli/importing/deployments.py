@@ -192,7 +192,7 @@ class Deployments:
     def _find(self, address):
         return self.servers.get(self.dns.get(address.host, address.host)) if address.port == 6379 else None
 
-    async def _connect(self, where, access, scope):
+    async def _connect(self, where, access, scope, on_accepted):
         server = self._find(where)
         if not (server and server.is_up):
             raise NoAnswer(where, because(Code.REFUSED))
