@@ -156,7 +156,7 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
 
 def _twin_keeps_dataset(day: Day, set_up: SetUp, stock: Outcome) -> bool:
     """No sentinel can tell a dead host from a partitioned one. So play our side again, with each dead host partitioned
-    for as long as a day waits. Returns whether its master then has a dataset that stock has given up."""
+    for as long as a day waits. Returns whether its master then has a dataset that stock has lost."""
     faults = tuple(
         evolve(one, kind=Kind.PARTITION, length_ms=day.patience_ms) if one.kind is Kind.DEATH else one
         for one in day.faults
