@@ -52,7 +52,9 @@ def exists(conf: ServerConf, name: str) -> bool:
 def saved_data(conf: ServerConf) -> Saved:
     """The data that the server will start with."""
     if uses_aof(conf):
-        return Saved(any=not all(has_no_keys(_head(path)) for path in _aof_parts(conf)), is_log=True)
+        parts = _aof_parts(conf)
+        has_keys = not all(has_no_keys(_head(path)) for path in parts)
+        return Saved(any=has_keys, is_log=True, written_at_s=max(map(_written_at_s, parts), default=0.0))
     head = _head(Path(conf.dump))
     facts = facts_of(head)
     return Saved(any=not has_no_keys(head), history=facts.get("repl-id", ""), offset=number(facts, "repl-offset"))
@@ -325,6 +327,14 @@ def aof_files(conf: ServerConf) -> list[Path]:
 
 def _aof_parts(conf: ServerConf) -> list[Path]:
     return [path for path in aof_files(conf) if path.suffix != ".manifest"]
+
+
+def _written_at_s(path: Path) -> float:
+    """An empty file says nothing: a server creates one when it starts."""
+    with suppress(OSError):
+        status = path.stat()
+        return status.st_mtime if status.st_size else 0.0
+    return 0.0
 
 
 def _head(path: Path) -> bytes:

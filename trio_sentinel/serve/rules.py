@@ -31,6 +31,8 @@ from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
 
 SLACK_S: Final = 3.0
 """Servers count whole seconds, and a sentinel sends a PING each second."""
+ALIVE_MS: Final = 2000
+"""A server that has answered a sentinel this recently is taken to be running."""
 FORCED_MS: Final = 3000
 """After this time every stock sentinel knows of a forced failover."""
 MAJORITY_S: Final = 5.0
@@ -49,11 +51,15 @@ class Replica:
     """Whether this comes from its own INFO, and not from a sentinel."""
     is_reached: bool = True
     """Whether the sentinel has a connection to it too, and so could choose it."""
+    is_unconnectable: bool = False
+    """Whether it answers the sentinel, but has not accepted a new connection from this host."""
     is_master: bool = False
     follows: Address | None = None
     """The master that its own INFO names."""
     linked: bool = False
     """Whether it has a connection to that."""
+    heard_at_s: float | None = None
+    """When that connection last carried anything, by this host's clock."""
     unlinked_s: int | None = None
     """For how long it has had none; None when it has not had one since its own start."""
     priority: int = 100
@@ -81,8 +87,8 @@ class Replica:
         return self.priority > 0 and not (self.is_master or self.drained)
 
 
-def replica_of_info(address: Address, info: Fields) -> Replica:
-    """What a server's INFO reports."""
+def replica_of_info(address: Address, info: Fields, now_s: float | None = None) -> Replica:
+    """What a server's INFO reports. `now_s` is the time of day at which it arrived."""
     unlinked_s = number(info, "master_link_down_since_seconds", -1)
     linked = info.get("master_link_status") == "up"
     # Before Redis 6 the time of a server that was never linked is that since 1970.
@@ -93,6 +99,7 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
         is_master=info.get("role") == "master",
         follows=Address(str(info["master_host"]), number(info, "master_port")) if "master_host" in info else None,
         linked=linked,
+        heard_at_s=now_s - number(info, "master_last_io_seconds_ago") if linked and now_s is not None else None,
         unlinked_s=unlinked_s if was_linked and not linked else None,
         priority=number(info, "slave_priority", 100),
         point=Point(str(info.get("master_replid", "")), number(info, "slave_repl_offset")),
@@ -195,8 +202,7 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
         # A promotion leaves a second replication ID. A server without one was started as the master by a sentinel that
         # had missed a failover, and would be promoted if this one stayed away.
         return Lead.NONE if replica.replid2 is None else Lead.POSSIBLE
-    if replica.priority == 0 or (saved.is_log and standing.paused):
-        # No sentinel would replace the master. An append-only file lacks writes only after a power failure.
+    if replica.priority == 0 or (saved.is_log and _is_restart_safer(standing, replica, saved)):
         return Lead.NONE
     if replica.point is not None and not replica.loading and not saved.is_log:
         forks: dict[str, Fork] = {}
@@ -210,6 +216,15 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
         return Lead.CERTAIN
     left_with_it = replica.away_s is not None and replica.away_s <= standing.silent_s + SLACK_S
     return Lead.POSSIBLE if in_sync or (not saved.is_log and (replica.loading or left_with_it)) else Lead.NONE
+
+
+def _is_restart_safer(standing: Standing, replica: Replica, saved: Saved) -> bool:
+    """An append-only file lacks writes only after a power failure. So it is not worth waiting for a failover that is
+    paused, or that would lose more: the file may have grown while a link was silent, and a new master that accepts no
+    connections is soon replaced in turn."""
+    has_missed_writes = replica.heard_at_s is not None and saved.written_at_s > replica.heard_at_s + SLACK_S
+    may_be_chosen = (one for one in standing.replicas if one.is_eligible)
+    return standing.paused or has_missed_writes or any(one.is_unconnectable for one in may_be_chosen)
 
 
 def _lead_over_nothing(standing: Standing, replica: Replica, mine: Point) -> Lead:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from attrs import frozen
+from attrs import field, frozen
 
 from trio_sentinel.serve import compressed
 
@@ -29,6 +29,8 @@ class Saved:
     """False if there are no files, or if they are known to have no keys."""
     is_log: bool = False
     """Whether it is an append-only file."""
+    written_at_s: float = field(default=0.0, eq=False)
+    """When that last grew, by this host's clock."""
     history: str = ""
     """The replication ID to which the offset belongs; empty if the file has none."""
     offset: int = 0

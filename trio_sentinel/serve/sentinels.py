@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+import math
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
@@ -25,6 +28,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.serve.rules import (
+    ALIVE_MS,
     Replica,
     Standing,
     Vote,
@@ -107,9 +111,12 @@ class Sentinels:
             for news in self._waiting:
                 news.set()
 
-    async def standing(self, *, thorough: bool = False, ask_replicas: bool = True) -> Standing | None:
+    async def standing(
+        self, *, thorough: bool = False, ask_replicas: bool = True, connect_s: float = math.inf
+    ) -> Standing | None:
         """What is known about the master and its replicas, from a sentinel that agrees with the majority; None if none
-        answers. `thorough` adds the replicas that only other sentinels know: one may have lost its state."""
+        answers. `thorough` adds the replicas that only other sentinels know: one may have lost its state. A replica
+        has at most `connect_s` to accept a connection."""
         questions = (["MASTER", self.name], ["REPLICAS", self.name], ["ORDERS"], ["EXPLAIN", self.name])
         for sentinel in tuple(self._places):
             answers = await self._ask(sentinel, *(["SENTINEL", *words] for words in questions))
@@ -123,7 +130,7 @@ class Sentinels:
                 listed = await self._replicas_known_to_others(sentinel) | listed
                 listed.pop(address_of(master), None)
             asked = list(listed.values())[: MAX_REPLICAS if ask_replicas else 0]
-            found = await at_once(self._look_at, asked)
+            found = await at_once(partial(self._look_at, connect_s=connect_s), asked)
             found += map(replica_of_sentinel, list(listed.values())[len(asked) :])
             overrides = _overrides(answers[2])
             drains = {one.order.removeprefix("drain ") for one in overrides if one.kind == "drain"}
@@ -205,12 +212,27 @@ class Sentinels:
         answers = await at_once(lambda one: self._ask(one, ["SENTINEL", "REPLICAS", self.name]), others)
         return {address_of(one): one for answer in answers if answer is not None for one in instances_of(answer[0])}
 
-    async def _look_at(self, fields: Fields) -> Replica:
+    async def _look_at(self, fields: Fields, connect_s: float) -> Replica:
         """Ask the replica itself, because the sentinel's information is seconds old. One that the sentinel marks as
         down may be a foreign server, and is not asked."""
-        known = replica_of_sentinel(fields)
-        info = None if "s_down" in flags_of(fields) else await self.info(known.address)
-        return known if info is None else evolve(replica_of_info(known.address, info), is_reached=known.away_s is None)
+        known, reply, is_kept_out = replica_of_sentinel(fields), None, True
+        if "s_down" in flags_of(fields):
+            return known
+
+        def note_accepted() -> None:
+            nonlocal is_kept_out
+            is_kept_out, connecting.deadline = False, math.inf
+
+        with trio.move_on_at(trio.current_time() + connect_s) as connecting:
+            try:
+                reply = await self.tell(known.address, "INFO", on_accepted=note_accepted)
+            except NoAnswer as error:
+                is_kept_out = is_kept_out and error.reason.code != Code.NO_NAME.code
+        is_reached = known.away_s is None
+        if isinstance(reply, str):
+            return evolve(replica_of_info(known.address, info_fields(reply), time.time()), is_reached=is_reached)
+        is_running = is_reached and number(fields, "last-ok-ping-reply") <= ALIVE_MS
+        return evolve(known, is_unconnectable=is_running and is_kept_out)
 
     async def problems(self) -> str:
         """Why the sentinels do not report on the master, and what to do about it."""
@@ -245,10 +267,11 @@ class Sentinels:
             return None
         return info_fields(reply) if isinstance(reply, str) else None
 
-    async def tell(self, server: Address, *words: str) -> Any:
+    async def tell(self, server: Address, *words: str, on_accepted: Callable[[], None] = lambda: None) -> Any:
         """Send a command to a server; its reply, which may be an ErrorText. Raises NoAnswer."""
         access = replace(self._servers, timeout_s=OWN_SERVER_S) if server == self._here else self._servers
-        async with open_connection(server, access, resp3=False, longest=FOUND_SERVER) as connection:
+        opening = open_connection(server, access, resp3=False, longest=FOUND_SERVER, on_accepted=on_accepted)
+        async with opening as connection:
             return await connection.ask(*words)
 
     async def order(self, *words: str, within_s: float = 5.0) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import Final
 
@@ -34,6 +35,9 @@ PATIENCE_S: Final = 2.0
 """If no sentinel answers for this long, the reason is logged ..."""
 TELL_S: Final = 30.0
 """... and repeated at this interval."""
+CONNECT_S: Final = 0.5
+"""A master with an append-only file gives a replica this long to accept a connection, once after its crash and once
+before its start. It must be back before `down-after-milliseconds` if none can take over."""
 
 
 async def find_master(
@@ -53,7 +57,8 @@ async def find_master(
     is_requested = False
     while True:
         saved = saved_data(conf)
-        standing = await wait_standing(sentinels, conf, log, thorough=not saved.any)
+        connect_s = CONNECT_S if saved.any and saved.is_log else math.inf
+        standing = await wait_standing(sentinels, conf, log, thorough=not saved.any, connect_s=connect_s)
         named = standing.address if isinstance(standing, Standing) else standing
         votes = await sentinels.votes(named) if starting else None
         # The combined view may have only a sentinel without state, which meets the others only once this server runs.
@@ -172,10 +177,10 @@ def _why_it_waits(name: str, conf: ServerConf, standing: Standing, better: Repli
 
 
 async def wait_standing(
-    sentinels: Sentinels, conf: ServerConf, log: Log, *, thorough: bool = False
+    sentinels: Sentinels, conf: ServerConf, log: Log, *, thorough: bool = False, connect_s: float = math.inf
 ) -> Standing | Address:
     """Wait for the sentinels. Returns what they know about this server if it is the master, and else the master's
-    address. For `thorough`, see `Sentinels.standing`."""
+    address. For `thorough` and `connect_s`, see `Sentinels.standing`."""
     said, tell_at = "", trio.current_time() + PATIENCE_S
     while True:
         named = None
@@ -185,7 +190,8 @@ async def wait_standing(
             if not await is_here(named, conf):
                 return named
             told = sentinels.told
-            if (standing := await sentinels.standing(thorough=thorough)) is not None and standing.address == named:
+            standing = await sentinels.standing(thorough=thorough, connect_s=connect_s)
+            if standing is not None and standing.address == named:
                 return standing
             with trio.move_on_after(REPLICA_POLL_S):
                 await sentinels.changed(told)

@@ -468,7 +468,7 @@ class Given:
                     proven = isinstance(partner, PeerScript) and partner.proves
                     return [i.LinkOpened(link, channel, HERE.host, proven)]
                 return [i.LinkLost(link, channel, "refused", refused=partner.refuses)]
-            case fx.TryConnections(link):
+            case fx.TryConnections(link) | fx.ReadUsers(link):
                 return [i.ConnectionTried(link, self.servers[link.address].accepts_connections)]
             case fx.ProbeHost(link):
                 return [i.HostProbed(link, is_miss=not self._partner(link).acknowledges)]

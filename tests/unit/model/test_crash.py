@@ -105,6 +105,29 @@ def test_a_firewall_that_keeps_out_new_connections_only_is_no_end_of_the_process
     assert not kit.wait(4000).has(e.WentDown)
 
 
+@pytest.mark.parametrize(("priority", "is_early"), [(100, False), (0, True)])
+def test_no_early_failover_may_end_at_a_replica_that_accepts_no_new_connection(priority: int, is_early: bool) -> None:
+    kit = watching()
+    kit.servers[R2].info = replica_info(master_link_up=False, priority=priority)
+    kit.servers[R2].accepts_connections = False
+    kit.kill_master()
+    assert kit.wait(1000).has(e.WentDown) is is_early
+    kit.servers[R2].accepts_connections = True
+    kit.wait(3000)
+    assert is_down(kit)
+
+
+def test_a_sentinel_that_has_just_lost_all_replicas_does_not_decide_early() -> None:
+    kit = watching()
+    kit.lose(R1)
+    kit.lose(R2)
+    kit.kill_master()
+    assert not kit.wait(1000).has(e.WentDown)
+    kit.find(R1)
+    kit.wait(1000)
+    assert is_down(kit)
+
+
 def test_a_master_to_which_a_replica_has_its_link_lives() -> None:
     kit = watching(linked=True)
     kit.kill_master()

@@ -16,7 +16,11 @@ def note_failed_attempt(s: Situation, observed: ServerObservation, *, refused: b
         observed.refused_since_ms = None
     elif observed.refused_since_ms is None:
         observed.refused_since_ms = observed.refused_at_ms = s.now_ms
-        s.due_sooner += s.observations.masters[observed.master].servers.values()
+        servers = s.observations.masters[observed.master].servers.values()
+        s.due_sooner += servers
+        if not s.confirmations(s.state.masters[observed.master]):
+            for replica in (one for one in servers if one is not observed):
+                replica.users_due_ms = s.now_ms  # that takes a new connection, which ``crash.py`` waits for
     elif s.now_ms - began_at_ms <= crash_after_ms:  # one that was heard so late says nothing about now
         observed.refused_at_ms = began_at_ms
 

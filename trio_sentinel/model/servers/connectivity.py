@@ -12,10 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Millis
 
 MOST_FAILURES: Final = 2
 TRIAL_MS: Final = 1500
@@ -39,8 +40,16 @@ def is_unconnectable(s: Situation, master: Master, address: Address) -> bool:
 
 def has_just_connected(s: Situation, master: Master, address: Address) -> bool:
     """Whether the server has accepted a connection of this sentinel since the running failover began."""
-    observed, began_ms = s.server(master, address), s.observations.masters[master.name].attempted_at_ms or 0
-    return max(observed.durability.connected_at_ms, observed.command.opened_at_ms or 0) >= began_ms
+    return _connected_at_ms(s.server(master, address)) >= (s.observations.masters[master.name].attempted_at_ms or 0)
+
+
+def is_dialling(observed: ServerObservation) -> bool:
+    """Whether the last attempt at a separate connection has failed, or is still open."""
+    return observed.durability.dialled_at_ms > _connected_at_ms(observed)
+
+
+def _connected_at_ms(observed: ServerObservation) -> Millis:
+    return max(observed.durability.connected_at_ms, observed.command.opened_at_ms or 0)
 
 
 def problems(s: Situation, master: Master, address: Address) -> Iterator[Reason]:

@@ -7,6 +7,9 @@ as ``crash_after`` says counts as down. Without that setting nothing here has an
 - The listen queue is full, the machine is gone, or the network drops packets: there is no reply and no refusal.
 - A firewall, a load balancer or another port keeps only new connections out: one that was open before stays open, or a
   replica still has its link to the master.
+
+An early failover must also be better than a restart of the master. It is not if the new master accepts no connections,
+because that one would be replaced in turn, with all its writes. So each sentinel first connects to the replicas.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.servers import connectivity
 from trio_sentinel.model.servers.data.positions import follows_another
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -49,8 +53,20 @@ def gone_since_ms(s: Situation, master: Master) -> Millis | None:
     observed = s.server(master)
     if not is_certain(s, observed):
         return None
-    is_gone = master.s_down or (has_worked(s, observed) and not _may_live(s, master, observed))
-    return observed.refused_since_ms if is_gone else None
+    is_early = has_worked(s, observed) and not (_may_live(s, master, observed) or _awaits_connection(s, master))
+    return observed.refused_since_ms if master.s_down or is_early else None
+
+
+def _awaits_connection(s: Situation, master: Master) -> bool:
+    """Whether the successor might be a replica that accepts no connection from this sentinel: it reaches none of them,
+    or one answers only over its old connection. Durable mode loses nothing that way, and ranks such a replica last."""
+    if s.confirmations(master):
+        return False
+    servers = (s.server(master, one.address) for one in master.replicas.values() if not one.s_down)
+    eligible, since_ms = [one for one in servers if one.priority], s.server(master).refused_since_ms or 0
+    if not (connected := [one for one in eligible if one.command.open]):
+        return bool(eligible)
+    return any(connectivity.is_dialling(one) and (one.info_at_ms or 0) >= since_ms for one in connected)
 
 
 def _may_live(s: Situation, master: Master, observed: ServerObservation) -> bool:

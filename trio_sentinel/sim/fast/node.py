@@ -137,6 +137,8 @@ class Node:
     linked_at_ms: int = 0
     link_lost_at_ms: int = 0
     master_seen_at_ms: int = 0
+    written_at_ms: int = 0
+    """When its data last changed."""
     repl_timeout_ms: int = 10_000
     handing_over: bool = False
     """Whether a FAILOVER runs."""
@@ -351,6 +353,7 @@ class Node:
         idle = progress.data.offset == self.data.offset
         if not idle:
             self._earlier.append(self._dump())
+            self.written_at_ms = self.world.now_ms
         self._count_changes(progress.data)
         self.data, self.stream.offset = progress
         if self.offset - self._rewrite.data.offset >= REWRITE_WRITES:

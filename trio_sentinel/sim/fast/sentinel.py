@@ -622,10 +622,9 @@ class SimSentinel:
             self.world.after(delay_ms, self.hear, connection, probed)
 
     def _try_connection(self, effect: fx.ReadUsers) -> None:
-        """The servers have no users, and a success is news only after a failure."""
-        connection, observed = self.commands.get(effect.link), self.engine.observations.servers[effect.link]
+        """The servers have no users."""
         opens = self.network.opens(self.address.host, effect.link.address.host)
-        if connection is not None and (not opens or observed.durability.failed_connections):
+        if (connection := self.commands.get(effect.link)) is not None:
             self.world.after(0, self.hear, connection, i.ConnectionTried(effect.link, opens))
 
     def _try_connections(self, effect: fx.TryConnections) -> None:

@@ -21,6 +21,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import timing
 from trio_sentinel.serve.rules import (
+    ALIVE_MS,
     AwaitMajority,
     AwaitReplica,
     Replica,
@@ -129,7 +130,13 @@ class ServedServer(FakeServer):
         file = self.disk.file
         history, offset = (file and file.position) or ("", 0)
         is_log = self.disk.mode is Persistence.AOF
-        return Saved(any=bool(file and file.data.keys), is_log=is_log, history=history, offset=offset)
+        return Saved(
+            any=bool(file and file.data.keys),
+            is_log=is_log,
+            written_at_s=self.written_at_ms / 1000,
+            history=history,
+            offset=offset,
+        )
 
     def _step(self, *, starting: bool) -> Start | AwaitMajority | AwaitReplica | None:
         """Decide once, and request a failover if that is due. None if no sentinel answers."""
@@ -349,12 +356,9 @@ class ServedServer(FakeServer):
         is_down, server = master.replicas[address].s_down, self._cluster.servers.get(address)
         drained = is_drained(sentinel.engine.state, address, sentinel.clock_ms())
         observed = sentinel.engine.observations.servers[master.name, address]
-        if (
-            server is not None
-            and server.responds
-            and not is_down
-            and self.network.connects(self.address.host, address.host)
-        ):
+        here, there = self.address.host, address.host
+        opens = self.network.connects(here, there) and self.network.opens(here, there)
+        if server is not None and server.responds and opens and not is_down:
             info = server.info()
             was_linked = server.master is not None and not info.master_link_up and info.master_link_down_ms >= 0
             return Replica(
@@ -363,6 +367,7 @@ class ServedServer(FakeServer):
                 follows=server.master,
                 is_reached=observed.command.open,
                 linked=bool(info.master_link_up),
+                heard_at_s=(self.world.now_ms - info.master_silent_ms) / 1000 if info.master_link_up else None,
                 unlinked_s=info.master_link_down_ms // 1000 if was_linked else None,
                 priority=server.priority,
                 point=Point(info.replid or "", info.repl_offset or 0),
@@ -379,6 +384,7 @@ class ServedServer(FakeServer):
         return Replica(
             address=address,
             answers=False,
+            is_unconnectable=not (opens or away) and sentinel.clock_ms() - observed.last_ok_at_ms <= ALIVE_MS,
             linked=linked,
             unlinked_s=observed.master_link_down_ms // 1000 if was_linked else None,
             priority=observed.priority,

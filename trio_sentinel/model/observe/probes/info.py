@@ -32,6 +32,7 @@ from trio_sentinel.model.observe.history import (
 )
 from trio_sentinel.model.observe.probes import stranded_clients, users
 from trio_sentinel.model.servers import crash
+from trio_sentinel.model.servers.data.positions import MAX_LAG_MS
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.servers.durable.fence import OVERDUE_MS
@@ -166,7 +167,8 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
-    if observed.silent_link is not None or s.server(master).loading:
+    is_silent = observed.silent_link is not None or (observed.master_link_up and observed.master_silent_ms > MAX_LAG_MS)
+    if is_silent or s.server(master).loading:
         return min(FAST_INFO_MS, info_period_ms)
     if master.role is Role.REPLICA and s.follows(s.server(master), observed.address):
         return min(FAST_INFO_MS, info_period_ms)  # it may be the master now
@@ -328,7 +330,7 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
     if reading.master_link_up is not None:
         observed.master_link_up = reading.master_link_up
     if observed.master_link_up:
-        observed.linked_at_ms = s.now_ms
+        observed.linked_at_ms, observed.master_silent_ms = s.now_ms, reading.master_silent_ms
     if reading.priority is not None:
         observed.priority = reading.priority
     if reading.repl_offset is not None:

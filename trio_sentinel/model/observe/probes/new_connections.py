@@ -32,7 +32,8 @@ def tried(s: Situation, heard: ConnectionTried) -> tuple[str, ...] | None:
         known.failed_connections, known.connected_at_ms = 0, s.now_ms
     elif observed.command.open:
         known.failed_connections, observed.users_due_ms = known.failed_connections + 1, s.now_ms + RETRY_MS
-    return None if s.state.masters[observed.master].failover is None else observed.masters
+    master = s.state.masters[observed.master]
+    return None if master.failover is None and s.server(master).refused_since_ms is None else observed.masters
 
 
 def reconnect(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:

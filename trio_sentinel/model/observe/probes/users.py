@@ -31,6 +31,7 @@ def ask(s: Situation, master: Master, observed: ServerObservation, effects: list
         observed.users_due_ms = s.now_ms + observed.number * GAP_MS % round_ms
         return
     observed.users_due_ms = s.now_ms + max(PERIOD_MS, round_ms)
+    observed.durability.dialled_at_ms = s.now_ms
     effects.append(ReadUsers(observed.link))
 
 

@@ -124,12 +124,17 @@ def missed_ms(s: Situation, master: Master, observed: ServerObservation) -> Mill
     if (wrote_at_ms := at_master.wrote_at_ms) is None:
         is_unseen = tells_time and at_master.run_id is None and at_master.silent_since_ms is not None
         return max(observed.missed_ms, absent_ms(observed, -NO_END, at_master.silent_since_ms or 0) * is_unseen)
-    is_same = at_master.identified or at_master.last_ok_at_ms == at_master.answered_before_ms
-    serves = master.role is Role.MASTER and not (at_master.loading or at_master.foreign_reason or at_master.restart)
-    served_at_ms = max(wrote_at_ms, at_master.last_ok_at_ms if is_same and serves else 0)
+    served_at_ms = _served_at_ms(master, at_master)
     if tells_time:
         return absent_ms(observed, -NO_END, served_at_ms)
     return observed.missed_ms + absent_ms(observed, wrote_at_ms, served_at_ms)
+
+
+def _served_at_ms(master: Master, at_master: ServerObservation) -> Millis:
+    """When the process that wrote the ledger's newest entry was last seen to serve."""
+    is_same = at_master.identified or at_master.last_ok_at_ms == at_master.answered_before_ms
+    serves = master.role is Role.MASTER and not (at_master.loading or at_master.foreign_reason or at_master.restart)
+    return max(at_master.wrote_at_ms or 0, at_master.last_ok_at_ms if is_same and serves else 0)
 
 
 def _is_master(observed: ServerObservation) -> bool:
@@ -137,9 +142,16 @@ def _is_master(observed: ServerObservation) -> bool:
 
 
 def kept_its_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica had a link for as long as the master has served."""
-    was_linked = observed.master_link_down_ms != NEVER_SYNCED_MS
-    return was_linked and (observed.master_link_up or missed_ms(s, master, observed) <= LINK_MARGIN_MS)
+    """Whether a replica had a working link for as long as the master has served. The sentinels' hellos are replicated,
+    so a link that works is never silent for long."""
+    if observed.master_link_down_ms == NEVER_SYNCED_MS:
+        return False
+    if not observed.master_link_up:
+        return missed_ms(s, master, observed) <= LINK_MARGIN_MS
+    if observed.master_silent_ms <= MAX_LAG_MS or s.server(master).wrote_at_ms is None:
+        return True
+    heard_at_ms = observed.linked_at_ms - observed.master_silent_ms
+    return _served_at_ms(master, s.server(master)) - heard_at_ms <= MAX_LAG_MS
 
 
 def follows_another(s: Situation, master: Master, observed: ServerObservation) -> bool:
