@@ -27,6 +27,11 @@ def deployment(tmp_path: Path) -> Iterator[Generated]:
         yield generated
 
 
+def ask(deployment: Generated, host: Host, *words: object) -> object:
+    """Repeated if a busy machine delays the connection."""
+    return wait_until(lambda: [deployment.call(host, SERVER_PORT, *words, user="app")], f"{host} answers")[0]
+
+
 def crash_and_find_master(deployment: Generated, crashed: Host) -> Host:
     crashed.crash_server()
 
@@ -48,17 +53,14 @@ def test_it_keeps_the_writes_that_silent_links_did_not_carry(deployment: Generat
     with dropping([f"tcp {end} {port}" for port in ports for end in ("sport", "dport")]):
         for number in range(6):
             time.sleep(1)
-            deployment.call(master, SERVER_PORT, "SET", "counter", number, user="app")
-        assert (
-            int(deployment.call(crash_and_find_master(deployment, master), SERVER_PORT, "GET", "counter", user="app"))
-            == 5
-        )
+            ask(deployment, master, "SET", "counter", number)
+        assert ask(deployment, crash_and_find_master(deployment, master), "GET", "counter") == "5"
 
 
 @pytest.mark.parametrize("has_firewall", [True, False])
 def test_it_is_replaced_only_if_the_replicas_accept_new_connections(deployment: Generated, has_firewall: bool) -> None:
     master = deployment.wait_settled()
-    deployment.call(master, SERVER_PORT, "SET", "key", 1, user="app")
+    ask(deployment, master, "SET", "key", 1)
     firewalled = deployment.others(master)[0]
     new = f"ip daddr {firewalled.address} tcp dport {SERVER_PORT} tcp flags & (syn | ack) == syn"
     with dropping([f"{new} ip saddr {one.address}" for one in deployment.others(firewalled) if has_firewall]):

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -201,8 +201,11 @@ class Generated:
         with self.outside.inside():
             conn = Conn(address[1], address[0], connect_s)
         conn.sock.settimeout(timeout_s)
-        conn.sock = self._tls.wrap_socket(conn.sock, server_hostname=address[0])
-        conn.ask("AUTH", user, self.password(user))
+        with ExitStack() as on_error:
+            on_error.callback(conn.close)
+            conn.sock = self._tls.wrap_socket(conn.sock, server_hostname=address[0])
+            conn.ask("AUTH", user, self.password(user))
+            on_error.pop_all()
         return conn
 
     def call(self, host: Host, port: int, *words: object, user: str = "operator") -> Any:
