@@ -16,12 +16,15 @@ from tests.lab.harness.waiting import check, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long, pytest.mark.ours_only]
 
+PATIENT = 'setup = "available"\ndown_after_ms = 60000\n[detect]\ncrash_after = 2'
+"""A replica that does not answer within `crash_after` is taken to be down too, and a busy machine can delay it."""
+
 
 @pytest.fixture
 def deployment(tmp_path: Path) -> Iterator[Generated]:
     if missing := hosts_missing() or redis7_missing():
         pytest.skip(missing)
-    with open_generated(tmp_path, Flavour.REDIS70, 'setup = "available"\ndown_after_ms = 60000') as generated:
+    with open_generated(tmp_path, Flavour.REDIS70, PATIENT) as generated:
         for host in generated.hosts:
             host.boot()
         yield generated
