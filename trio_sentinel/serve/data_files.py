@@ -39,14 +39,9 @@ SIGNAL_FILE: Final = "force-master.signal"
 MAX_MANIFEST_BYTES: Final = 1024 * 1024
 
 
-def data_dir(conf: ServerConf) -> Path:
-    """The server's ``dir``."""
-    return Path(conf.dump).absolute().parent
-
-
 def path_of(conf: ServerConf, name: str) -> Path:
     """A file in the data directory."""
-    return data_dir(conf) / name
+    return Path(conf.dump).absolute().with_name(name)
 
 
 def exists(conf: ServerConf, name: str) -> bool:
