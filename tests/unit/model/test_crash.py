@@ -117,6 +117,15 @@ def test_no_early_failover_may_end_at_a_replica_that_accepts_no_new_connection(p
     assert is_down(kit)
 
 
+@pytest.mark.xfail(raises=AssertionError, reason="a connection that was never attempted counts as accepted")
+def test_an_overloaded_sentinel_does_not_decide_early_beside_such_a_replica() -> None:
+    kit = watching()
+    kit.servers[R2].accepts_connections = False
+    kit.engine._s.pace.overloaded_until_ms = kit.now_ms + 10_000
+    kit.kill_master()
+    assert not kit.wait(1000).has(e.WentDown)
+
+
 def test_a_sentinel_that_has_just_lost_all_replicas_does_not_decide_early() -> None:
     kit = watching()
     kit.lose(R1)
