@@ -16,16 +16,14 @@ from tests.lab.harness.waiting import check, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long, pytest.mark.ours_only]
 
-USUAL = 'setup = "available"\ndown_after_ms = 60000'
-PATIENT = f"{USUAL}\n[detect]\ncrash_after = 2"
-"""A replica that does not answer within `crash_after` is taken to be down too, and a busy machine can delay it."""
+SETTINGS = 'setup = "available"\ndown_after_ms = 60000'
 
 
 @pytest.fixture
-def deployment(tmp_path: Path, settings: str) -> Iterator[Generated]:
+def deployment(tmp_path: Path) -> Iterator[Generated]:
     if missing := hosts_missing() or redis7_missing():
         pytest.skip(missing)
-    with open_generated(tmp_path, Flavour.REDIS70, settings) as generated:
+    with open_generated(tmp_path, Flavour.REDIS70, SETTINGS) as generated:
         for host in generated.hosts:
             host.boot()
         yield generated
@@ -48,7 +46,6 @@ def crash_and_find_master(deployment: Generated, crashed: Host) -> Host:
     return wait_until(master, "the crashed server is back", seconds=120, pause=0.2)
 
 
-@pytest.mark.parametrize("settings", [USUAL], ids=["usual"])
 def test_it_keeps_the_writes_that_silent_links_did_not_carry(deployment: Generated) -> None:
     master = deployment.wait_settled()
     ports = re.findall(
@@ -62,7 +59,7 @@ def test_it_keeps_the_writes_that_silent_links_did_not_carry(deployment: Generat
         assert ask(deployment, crash_and_find_master(deployment, master), "GET", "counter") == "5"
 
 
-@pytest.mark.parametrize(("has_firewall", "settings"), [(True, PATIENT), (False, USUAL)], ids=["firewall", "none"])
+@pytest.mark.parametrize("has_firewall", [True, False], ids=["firewall", "none"])
 def test_it_is_replaced_only_if_the_replicas_accept_new_connections(deployment: Generated, has_firewall: bool) -> None:
     master = deployment.wait_settled()
     ask(deployment, master, "SET", "key", 1)

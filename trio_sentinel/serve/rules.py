@@ -31,8 +31,8 @@ from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
 
 SLACK_S: Final = 3.0
 """Servers count whole seconds, and a sentinel sends a PING each second."""
-ALIVE_MS: Final = 2000
-"""A server that has answered a sentinel this recently is taken to be running."""
+ALIVE_MS: Final = 5000
+"""A sentinel may promote a replica that has answered it this recently."""
 FORCED_MS: Final = 3000
 """After this time every stock sentinel knows of a forced failover."""
 MAJORITY_S: Final = 5.0

@@ -16,10 +16,10 @@ CRASH_AFTER_MS = 250
 LINK = ServerLink(NAME, MASTER)
 
 
-def watching(*, many_masters: int = MANY_MASTERS, linked: bool = False, replicas: int = 2) -> Given:
+def watching(*, many_masters: int = MANY_MASTERS, linked: bool = False, **options: int) -> Given:
     """The replicas say after the end of the master that they have lost it, unless they are still `linked`."""
     extras = ExtraSettings(detect=Detect(crash_after=CRASH_AFTER_MS / 1000))
-    kit = given(extras=extras, many_masters=many_masters, replicas=replicas)
+    kit = given(extras=extras, many_masters=many_masters, **options)
     tell(kit, linked=linked)
     return kit
 
@@ -117,13 +117,23 @@ def test_no_early_failover_may_end_at_a_replica_that_accepts_no_new_connection(p
     assert is_down(kit)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a connection that was never attempted counts as accepted")
-def test_an_overloaded_sentinel_does_not_decide_early_beside_such_a_replica() -> None:
+@pytest.mark.parametrize("accepts", [True, False])
+def test_an_overloaded_sentinel_tries_the_connections_too(accepts: bool) -> None:
     kit = watching()
-    kit.servers[R2].accepts_connections = False
+    kit.servers[R2].accepts_connections = accepts
     kit.engine._s.pace.overloaded_until_ms = kit.now_ms + 10_000
     kit.kill_master()
-    assert not kit.wait(1000).has(e.WentDown)
+    assert kit.wait(CRASH_AFTER_MS + 60).has(e.WentDown) is accepts
+
+
+def test_a_replica_that_has_stopped_answering_counts_for_as_long_as_it_could_be_promoted() -> None:
+    kit = watching(down_after_ms=30_000)
+    kit.wait(1000)
+    script = kit.servers[R2]
+    script.accepts_connections, script.info, script.pong = False, None, None
+    kit.kill_master()
+    assert not kit.wait(3900).has(e.WentDown)
+    assert kit.wait(2200).one(e.WentDown).crashed
 
 
 def test_a_sentinel_that_has_just_lost_all_replicas_does_not_decide_early() -> None:

@@ -40,15 +40,11 @@ def is_unconnectable(s: Situation, master: Master, address: Address) -> bool:
 
 def has_just_connected(s: Situation, master: Master, address: Address) -> bool:
     """Whether the server has accepted a connection of this sentinel since the running failover began."""
-    return _connected_at_ms(s.server(master, address)) >= (s.observations.masters[master.name].attempted_at_ms or 0)
+    return connected_at_ms(s.server(master, address)) >= (s.observations.masters[master.name].attempted_at_ms or 0)
 
 
-def is_dialling(observed: ServerObservation) -> bool:
-    """Whether the last attempt at a separate connection has failed, or is still open."""
-    return observed.durability.dialled_at_ms > _connected_at_ms(observed)
-
-
-def _connected_at_ms(observed: ServerObservation) -> Millis:
+def connected_at_ms(observed: ServerObservation) -> Millis:
+    """When the server last accepted a connection of this sentinel."""
     return max(observed.durability.connected_at_ms, observed.command.opened_at_ms or 0)
 
 

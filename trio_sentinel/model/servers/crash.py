@@ -19,6 +19,7 @@ from typing import Final
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.servers import connectivity
 from trio_sentinel.model.servers.data.positions import follows_another
+from trio_sentinel.model.servers.data.ranking import is_silent
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
@@ -59,14 +60,22 @@ def gone_since_ms(s: Situation, master: Master) -> Millis | None:
 
 def _awaits_connection(s: Situation, master: Master) -> bool:
     """Whether the successor might be a replica that accepts no connection from this sentinel: it reaches none of them,
-    or one answers only over its old connection. Durable mode loses nothing that way, and ranks such a replica last."""
+    or one that could be chosen is untried. Durable mode loses nothing that way, and ranks such a replica last."""
     if s.confirmations(master):
         return False
     servers = (s.server(master, one.address) for one in master.replicas.values() if not one.s_down)
-    eligible, since_ms = [one for one in servers if one.priority], s.server(master).refused_since_ms or 0
-    if not (connected := [one for one in eligible if one.command.open]):
+    eligible = [one for one in servers if one.priority]
+    if not (reached := [one for one in eligible if one.command.open and not is_silent(s, one)]):
         return bool(eligible)
-    return any(connectivity.is_dialling(one) and (one.info_at_ms or 0) >= since_ms for one in connected)
+    return any(is_untried(s, master, one) for one in reached)
+
+
+def is_untried(s: Situation, master: Master, replica: ServerObservation) -> bool:
+    """Whether a replica has yet to accept a connection since the master began to refuse them."""
+    since_ms = s.server(master).refused_since_ms
+    if since_ms is None or master.s_down or replica.is_configured_master or s.confirmations(master):
+        return False
+    return connectivity.connected_at_ms(replica) < since_ms
 
 
 def _may_live(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -623,9 +623,9 @@ class SimSentinel:
 
     def _try_connection(self, effect: fx.ReadUsers) -> None:
         """The servers have no users."""
-        opens = self.network.opens(self.address.host, effect.link.address.host)
-        if (connection := self.commands.get(effect.link)) is not None:
-            self.world.after(0, self.hear, connection, i.ConnectionTried(effect.link, opens))
+        here, there = self.address.host, effect.link.address.host
+        if (connection := self.commands.get(effect.link)) is not None and self.network.connects(here, there):
+            self.world.after(0, self.hear, connection, i.ConnectionTried(effect.link, self.network.opens(here, there)))
 
     def _try_connections(self, effect: fx.TryConnections) -> None:
         master = self.engine.state.masters[effect.link.master]

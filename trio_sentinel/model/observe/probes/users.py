@@ -8,7 +8,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, ReadUsers
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.observe import pace
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import crash, identity
 from trio_sentinel.model.servers.comparison.replicas import MAX_WITH_USERS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -21,18 +21,20 @@ DENIED_PERIOD_MS: Final = 600_000
 
 
 def ask(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Read the users of a server whose time has come, unless there is something more urgent to do."""
-    if not (observed.identified and 0 < len(master.replicas) <= MAX_WITH_USERS and identity.is_ours(observed)):
-        return
-    if s.is_overloaded or pace.is_urgent(master):
+    """Read the users of a server whose time has come. That cannot be put off if crash detection waits for it."""
+    if not crash.is_untried(s, master, observed) and _is_put_off(s, master, observed):
         return
     round_ms, is_first = GAP_MS * len(s.observations.servers), observed.users_due_ms == 0
     if is_first and round_ms > PERIOD_MS:  # not all at once after a start
         observed.users_due_ms = s.now_ms + observed.number * GAP_MS % round_ms
         return
     observed.users_due_ms = s.now_ms + max(PERIOD_MS, round_ms)
-    observed.durability.dialled_at_ms = s.now_ms
     effects.append(ReadUsers(observed.link))
+
+
+def _is_put_off(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    is_compared = observed.identified and 0 < len(master.replicas) <= MAX_WITH_USERS and identity.is_ours(observed)
+    return not is_compared or s.is_overloaded or pace.is_urgent(master)
 
 
 def answered(s: Situation, heard: i.UsersHeard) -> None:

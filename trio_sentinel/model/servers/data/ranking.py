@@ -28,6 +28,8 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role
 
+MISSED_PINGS = 5
+"""As with Redis Sentinel, a replica is not promoted if it has not answered for this many PING periods."""
 WAIT_MS = 20_000
 """How long sentinels wait for a server that may have more data."""
 LONG_CUT_OFF_MS = 300_000
@@ -166,7 +168,7 @@ def disqualified(
     down = master.s_down if down is None else down
     observed = s.server(master, replica.address)
     timing = s.state.timing
-    ok_ago_ms, ok_limit_ms = s.now_ms - observed.last_ok_at_ms, 5 * timing.ping_period_ms
+    ok_ago_ms = s.now_ms - observed.last_ok_at_ms
     info_limit_ms = 5 * timing.ping_period_ms if down else 3 * timing.info_period_ms
     if observed.command.open and observed.foreign_reason:
         return identity.foreign_server(s, master, replica.address)
@@ -177,8 +179,8 @@ def disqualified(
         return because(Code.UNCONNECTED)
     if replica.address.host in s.observations.addresses and (twin := _twin(s, master, replica)) is not None:
         return because(Code.NAME_SHARED, twin=twin)
-    if ok_ago_ms > ok_limit_ms:
-        return because(Code.REPLICA_SILENT, ago=length(ok_ago_ms), limit=length(ok_limit_ms))
+    if is_silent(s, observed):
+        return because(Code.REPLICA_SILENT, ago=length(ok_ago_ms), limit=length(MISSED_PINGS * timing.ping_period_ms))
     if (drained := overrides.drain_of(s, replica.address)) is not None:
         assert isinstance(drained.order.what, Drain)
         return because(Code.DRAINED, origin=drained.order.origin, machine=drained.order.what.machine)
@@ -366,6 +368,11 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         no_run_id=replica.run_id is None,
         run_id=(replica.run_id or "").lower(),
     )
+
+
+def is_silent(s: Situation, observed: ServerObservation) -> bool:
+    """Whether a replica has not answered for too long to be promoted."""
+    return s.now_ms - observed.last_ok_at_ms > MISSED_PINGS * s.state.timing.ping_period_ms
 
 
 def _is_writing(s: Situation, master: Master) -> bool:
