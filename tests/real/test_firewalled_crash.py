@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -32,6 +33,14 @@ def deployment(tmp_path: Path) -> Iterator[Generated]:
 def ask(deployment: Generated, host: Host, *words: object) -> object:
     """Repeated if a busy machine delays the connection."""
     return wait_until(lambda: [deployment.call(host, SERVER_PORT, *words, user="app")], f"{host} answers")[0]
+
+
+def overload_sentinels(deployment: Generated) -> None:
+    """A sentinel whose timers were late puts off for some seconds what it can."""
+    for number in (signal.SIGSTOP, signal.SIGCONT):
+        for host in deployment.hosts:
+            host.services["sentinel"].signal_all(number)
+        time.sleep(0.5)
 
 
 def crash_and_find_master(deployment: Generated, crashed: Host) -> Host:
@@ -66,4 +75,5 @@ def test_it_is_replaced_only_if_the_replicas_accept_new_connections(deployment: 
     firewalled = deployment.others(master)[0]
     new = f"ip daddr {firewalled.address} tcp dport {SERVER_PORT} tcp flags & (syn | ack) == syn"
     with dropping([f"{new} ip saddr {one.address}" for one in deployment.others(firewalled) if has_firewall]):
+        overload_sentinels(deployment)
         assert (crash_and_find_master(deployment, master) is master) is has_firewall
