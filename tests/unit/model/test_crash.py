@@ -136,10 +136,10 @@ def test_a_replica_that_has_stopped_answering_counts_for_as_long_as_it_could_be_
     assert kit.wait(2200).one(e.WentDown).crashed
 
 
-def test_a_sentinel_that_has_just_lost_all_replicas_does_not_decide_early() -> None:
+def test_a_sentinel_that_has_just_lost_a_replica_does_not_decide_early() -> None:
+    """The sentinel on that replica's host may still reach it, and choose it."""
     kit = watching()
     kit.lose(R1)
-    kit.lose(R2)
     kit.kill_master()
     assert not kit.wait(1000).has(e.WentDown)
     kit.find(R1)

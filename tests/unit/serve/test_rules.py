@@ -115,6 +115,14 @@ def test_while_failovers_are_paused_a_master_with_a_log_of_its_writes_goes_on() 
     assert lead(FOLLOWED, paused=True) is Lead.CERTAIN, "an old dump lacks writes"
 
 
+@pytest.mark.parametrize(("failing_over", "expected"), [(False, Lead.NONE), (True, Lead.POSSIBLE)])
+def test_a_firewalled_replica_is_awaited_only_once_a_failover_is_in_flight(failing_over: bool, expected: Lead) -> None:
+    """TILT can hold up a requested failover for 30 s, and it would then replace a master that takes writes."""
+    firewalled = evolve(FOLLOWED, is_unconnectable=True)
+    standing = Standing(address=MASTER, replicas=(firewalled,), failing_over=failing_over)
+    assert lead_of(standing, firewalled, Saved(is_log=True)) is expected
+
+
 def test_a_replica_that_sentinels_never_promote_does_not_keep_a_master_with_data_waiting() -> None:
     assert not lead(evolve(FOLLOWED, priority=0))
 

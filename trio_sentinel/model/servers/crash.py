@@ -59,15 +59,15 @@ def gone_since_ms(s: Situation, master: Master) -> Millis | None:
 
 
 def _awaits_connection(s: Situation, master: Master) -> bool:
-    """Whether the successor might be a replica that accepts no connection from this sentinel: it reaches none of them,
-    or one that could be chosen is untried. Durable mode loses nothing that way, and ranks such a replica last."""
+    """Whether the successor might be a replica that accepts no connection from this sentinel: it hears none of them,
+    or one that a leader could choose is untried. Durable mode loses nothing that way, and ranks such a replica last."""
     if s.confirmations(master):
         return False
     servers = (s.server(master, one.address) for one in master.replicas.values() if not one.s_down)
     eligible = [one for one in servers if one.priority]
-    if not (reached := [one for one in eligible if one.command.open and not is_silent(s, one)]):
+    if not (heard := [one for one in eligible if not is_silent(s, one)]):
         return bool(eligible)
-    return any(is_untried(s, master, one) for one in reached)
+    return any(is_untried(s, master, one) for one in heard)
 
 
 def is_untried(s: Situation, master: Master, replica: ServerObservation) -> bool:
