@@ -20,6 +20,7 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
+from trio_sentinel.reports.rivals import with_new_deployment
 from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed
 from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
 
@@ -148,6 +149,8 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         last_failover=max(failovers, key=_knowledge, default=None),
         data_losses=best_losses(located(loss, at) for at, one in reports.items() for loss in one.data_losses),
     )
+    if (replaced := with_new_deployment(best, reports)) is not None:
+        return replaced
     views = {address: viewpoint(one) for address, one in reports.items()}
     found = tuple(partitions.cuts(views))
     if not found:
@@ -233,8 +236,9 @@ def _with_opinions(report: StatusReport, master: MasterReport, by_id: Mapping[st
     own = report.sentinel
     sentinels = []
     if all(one.id != own.id for one in master.sentinels):
+        its = by_id[own.id].get(master.name)
         sentinels.append(
-            SentinelReport(id=own.id, address=own.address, state="ok", agrees=True, master_address=master.address)
+            SentinelReport(id=own.id, address=own.address, state="ok", agrees=its == master.address, master_address=its)
         )
     for one in master.sentinels:
         told = by_id.get(one.id)
