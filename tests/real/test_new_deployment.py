@@ -30,7 +30,7 @@ def deployment(tmp_path: Path, setup: str) -> Iterator[Generated]:
 
 
 def ask(deployment: Generated, host: Host, *words: object, user: str = "app") -> object:
-    return wait_until(lambda: [deployment.call(host, SERVER_PORT, *words, user=user)], f"{host} answers", seconds=120)[0]
+    return wait_until(lambda: [deployment.call(host, SERVER_PORT, *words, user=user)], "it answers", seconds=120)[0]
 
 
 def operate(deployment: Generated, *words: str) -> None:
@@ -51,9 +51,9 @@ def reinstall(host: Host) -> None:
 
 
 def conflict(deployment: Generated) -> dict:
-    status = deployment.operate("status", "--json").stdout
-    check("have begun a new deployment" in status, status)
-    return json.loads(status)["masters"][0]
+    status = deployment.operate("status", "--json")
+    check("have begun a new deployment" in status.stdout, status.stdout + status.stderr)
+    return json.loads(status.stdout)["masters"][0]
 
 
 @pytest.mark.parametrize("setup", ["durable", "available"])
@@ -74,7 +74,6 @@ def test_status_names_the_conflict_and_its_step_brings_back_the_old_data(deploym
     survivor.boot()
 
     report = wait_until(lambda: conflict(deployment), "status names the conflict", seconds=120, pause=1)
-    print(deployment.operate("status").stdout)
     assert report["diagnosis"]["cause"]["code"] == "data-conflict"
     assert not any(one["agrees"] and one["master_address"] != report["address"] for one in report["sentinels"])
 
