@@ -243,9 +243,9 @@ class Code(enum.Enum):
     NEW_DEPLOYMENT = ("data-conflict/new-deployment",
         "The sentinels {sentinels} have begun a new deployment, and their master {rival} does not have the data of "
         "{address}",
-        "Choose which data to keep. To give up the new data, send {address} SAVE, and restore its dump.rdb on {rival} "
-        "(docs/backup.md). That replaces the data of all new servers. In either case, then reinstall the host of "
-        "{address} without its data and its sentinel's state, so that it joins the others")
+        "Send {address} SAVE, and copy its dump.rdb to another host. Then reinstall its host without its data and its "
+        "sentinel's state, so that it joins the others. After that, choose which data to keep. To give up the new "
+        "data, restore the dump on the master (docs/backup.md), which replaces the data of all servers")
     CUTOVER_UNVERIFIED = ("cutover-unverified",
         "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
         "For the state of the import and the next step: trio-sentinel import {master} {source} --check")
