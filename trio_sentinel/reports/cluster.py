@@ -20,7 +20,7 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
-from trio_sentinel.reports.rivals import with_new_deployment
+from trio_sentinel.reports.rivals import left_behind
 from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed
 from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
 
@@ -141,6 +141,8 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
     known = (one for told in reports.values() for one in told.sentinels if one.id == report.sentinel.id)
     here = next((one.address for one in known), report.sentinel.address)  # one without connections has no address
     reports = {here: master, **reports}
+    replaced = dict(left_behind(reports))
+    reports = {at: one for at, one in reports.items() if at not in replaced}
     best = with_all_problems(best_informed(reports), reports)
     failovers = [one.last_failover for one in reports.values() if one.last_failover is not None]
     best = replace(
@@ -149,8 +151,8 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         last_failover=max(failovers, key=_knowledge, default=None),
         data_losses=best_losses(located(loss, at) for at, one in reports.items() for loss in one.data_losses),
     )
-    if (replaced := with_new_deployment(best, reports)) is not None:
-        return replaced
+    if replaced:
+        best = replace(best, problems=(next(iter(replaced.values())), *best.problems), degraded=True)
     views = {address: viewpoint(one) for address, one in reports.items()}
     found = tuple(partitions.cuts(views))
     if not found:

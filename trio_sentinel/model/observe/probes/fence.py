@@ -182,11 +182,12 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         return None
     is_new_title = heard.name == TITLE_SETTING and heard.value != known.settings.get(TITLE_SETTING)
     known.settings[heard.name] = heard.value
+    is_first_title = heard.name == TITLE_SETTING and known.title_read_at_ms < (observed.command.opened_at_ms or 0)
     if heard.name == TITLE_SETTING:
         known.title_read_at_ms = s.now_ms
     if is_new_title:
         _note_import(s, s.state.masters[observed.master])
-    if heard.name == LINK_STATE:
+    if heard.name == LINK_STATE or (is_first_title and observed.notes.is_from_serve):  # ``overwrites.py`` may wait
         return observed.masters
     if heard.name != NAMES[-1]:
         return None

@@ -1,0 +1,69 @@
+"""Two rebuilt hosts have begun a new deployment, and the host of the old master returns much later."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.test_durable import servers
+from tests.sim.test_rebuilt_hosts import BOTH_SETUPS, Site, switch_over
+from trio_sentinel.model.servers import overwrites
+from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
+from trio_sentinel.reports.status import MasterReport, status
+
+pytestmark = pytest.mark.slow
+
+
+def old_master_returns(durable: int, *, switchovers: int = 0):
+    """Also returns a write that only the new deployment has."""
+    site = Site(durable, authenticates=True)
+    switch_over(site, 2)
+    site.power_off(0, 1, 2)
+    site.boot(0, rebuilt=True)
+    site.boot(1, rebuilt=True, wait_s=30)
+    written = site.write(site.servers[0])
+    for number in range(switchovers):
+        switch_over(site, 1 - number % 2)
+    site.advance(60)
+    site.boot(2, wait_s=30)
+    return site, written
+
+
+def merged_status(site: Site, first: int) -> MasterReport:
+    sentinels = [site._sentinel(name) for name in site.sentinels]
+    reports = [status(one.engine.state, one.engine.observations, one.clock_ms()) for one in sentinels]
+    own = reports.pop(first)
+    answers = [
+        Answer(
+            asked=AskedSentinel(address=one.sentinel.address, id=one.sentinel.id, answers=True),
+            masters={site.name: one.masters[0].address},
+            reports={site.name: one.masters[0]},
+        )
+        for one in reports
+    ]
+    return compared(own, answers).masters[0]
+
+
+@BOTH_SETUPS
+@pytest.mark.parametrize("switchovers", [0, 1])
+def test_status_shows_the_new_master_and_the_conflict_whichever_sentinel_is_asked(durable, switchovers) -> None:
+    site, _ = old_master_returns(durable, switchovers=switchovers)
+    for first in range(3):
+        found = merged_status(site, first)
+        assert (found.address, found.state, found.degraded) == (str(site.servers[switchovers]), "ok", True)
+        assert "have begun a new deployment" in found.diagnosis.cause.text
+        assert not any("partition" in one.text for one in found.problems)
+
+
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_the_new_data_stays_if_a_reboot_makes_the_sentinels_meet(has_bug, monkeypatch) -> None:
+    """The higher epoch wins, and the old master is accepted with the very INFO after which its title is requested."""
+    if has_bug:
+        monkeypatch.setattr(overwrites, "_may_have_unread_provenance", lambda observed: False)
+    site, written = old_master_returns(0)
+    site.kill(site.servers[2])
+    site.restart(site.servers[2])
+    site.advance(50)
+    site.power_off(1)
+    site.boot(1, wait_s=60)
+    assert servers(site)[0].has_on_disk(written) is not has_bug
+    assert site.copies()[2]
