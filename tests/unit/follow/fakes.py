@@ -101,8 +101,7 @@ class FakeSentinel(_Port):
         """Where the master of a name is now, and its epoch."""
 
     def answer(self, words: list[str]) -> bytes:
-        if self.hangs:
-            return b""
+        wait_for(lambda: not self.hangs)  # a dropped reply would shift all later ones, which no server does
         match [words[0].upper(), *words[1:]]:
             case ["HELLO", *_]:
                 return HELLO
