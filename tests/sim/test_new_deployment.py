@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from tests.sim.test_durable import servers
+from tests.sim.test_durable import report, servers
 from tests.sim.test_rebuilt_hosts import BOTH_SETUPS, Site, switch_over
 from trio_sentinel.model.servers import overwrites
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
+from trio_sentinel.reports.rivals import left_behind
 from trio_sentinel.reports.status import MasterReport, status
 
 pytestmark = pytest.mark.slow
@@ -52,6 +54,19 @@ def test_status_shows_the_new_master_and_the_conflict_whichever_sentinel_is_aske
         assert (found.address, found.state, found.degraded) == (str(site.servers[switchovers]), "ok", True)
         assert "have begun a new deployment" in found.diagnosis.cause.text
         assert not any("partition" in one.text for one in found.problems)
+
+
+def test_no_reinstallation_is_advised_unless_a_majority_of_strangers_has_a_foreign_master() -> None:
+    site, _ = old_master_returns(0)
+    new, old = report(site, "s1"), report(site, "s3")
+
+    def is_advised(new: MasterReport, old: MasterReport) -> bool:
+        return bool(dict(left_behind({"new": new, "old": old})))
+
+    assert is_advised(new, old)
+    assert not is_advised(replace(new, sentinels=(*new.sentinels, old.sentinels[0])), old), "it has missed failovers"
+    assert not is_advised(replace(new, sentinels=new.sentinels[:1]), old), "one sentinel has lost its state"
+    assert not is_advised(new, replace(old, replicas=tuple(replace(one, reasons=()) for one in old.replicas)))
 
 
 @pytest.mark.parametrize("has_bug", [False, True])
