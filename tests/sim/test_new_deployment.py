@@ -82,3 +82,20 @@ def test_the_new_data_stays_if_a_reboot_makes_the_sentinels_meet(has_bug, monkey
     site.boot(1, wait_s=60)
     assert servers(site)[0].has_on_disk(written) is not has_bug
     assert site.copies()[2]
+
+
+@pytest.mark.parametrize("first", range(3))
+def test_both_datasets_stay_if_all_sentinels_restart_after_they_have_met(first) -> None:
+    """A sentinel that has just started has read no title."""
+    site, written = old_master_returns(0)
+    site.kill(site.servers[2])
+    site.restart(site.servers[2])
+    site.advance(50)
+    site.power_off(1)
+    site.boot(1, wait_s=20)
+    for sentinel in site.sentinels:
+        site.kill(sentinel)
+    for sentinel in (*site.sentinels[first:], *site.sentinels[:first]):
+        site.restart(sentinel)
+    site.advance(60)
+    assert servers(site)[0].has_on_disk(written) and site.copies()[2]

@@ -15,8 +15,7 @@ from trio_sentinel.model.values import Address, Role
 
 
 def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bool:
-    """Whether `server` may lose its data to `to`. That waits until both have reported their notes: always in durable
-    mode, and otherwise if one of them is known to have a provenance."""
+    """Whether `server` may lose its data to `to`. That waits until both have reported their notes."""
     observed, target = s.server(master, server), s.server(master, to)
     if _has_nothing_to_lose(observed, target) or rescued(s, master) == to:
         return True
@@ -24,18 +23,18 @@ def is_allowed(s: Situation, master: Master, server: Address, to: Address) -> bo
     if s.confirmations(master):
         are_read = all(one.durability.settings_are_current or one.durability.settings_error for one in both)
     else:
-        are_read = not (any(map(_provenance_of, both)) and any(map(_may_have_unread_provenance, both)))
+        are_read = not any(map(_may_have_unread_provenance, both))
     return are_read and conflict(s, master, server, to) is None
 
 
 def _may_have_unread_provenance(observed: ServerObservation) -> bool:
-    """Only a server with an append-only file can have one. One that has no title gives no answer that shows so, but it
-    answers the next INFO."""
+    """Whether the title of this process has yet to arrive. Only a server with an append-only file has a provenance."""
     if observed.data is None or observed.data.aof_bytes is None or _provenance_of(observed) is not None:
         return False
     known, opened_at_ms = observed.durability, observed.command.opened_at_ms or 0
-    is_passed_over = opened_at_ms <= known.title_asked_at_ms < observed.info_asked_at_ms
-    return known.title_read_at_ms < opened_at_ms and not is_passed_over
+    # Replies come in order. So if a later INFO was answered first, the server has no title, or does not reveal it.
+    has_none = opened_at_ms <= known.title_asked_at_ms < observed.info_asked_at_ms
+    return known.title_read_at_ms < min(opened_at_ms, observed.run_id_changed_at_ms or 0) and not has_none
 
 
 def conflict(s: Situation, master: Master, server: Address, to: Address) -> Conflict | None:

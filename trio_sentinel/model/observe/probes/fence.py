@@ -187,7 +187,7 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         known.title_read_at_ms = s.now_ms
     if is_new_title:
         _note_import(s, s.state.masters[observed.master])
-    if heard.name == LINK_STATE or (is_first_title and observed.notes.is_from_serve):  # ``overwrites.py`` may wait
+    if heard.name == LINK_STATE or is_first_title:  # ``overwrites.is_allowed`` waits for that title
         return observed.masters
     if heard.name != NAMES[-1]:
         return None
