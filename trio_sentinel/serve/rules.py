@@ -221,7 +221,7 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
 def _is_restart_safer(standing: Standing, replica: Replica, saved: Saved) -> bool:
     """An append-only file lacks writes only after a power failure. So it is not worth waiting for a failover that is
     paused, or that would lose more: the file may have grown while a link was silent, and a new master that accepts no
-    connections is soon replaced in turn. A failover in flight may go on regardless, and lose what the master takes."""
+    connections is soon replaced in turn. Unless paused, it still waits for a failover that the asked sentinel leads."""
     has_missed_writes = replica.heard_at_s is not None and saved.written_at_s > replica.heard_at_s + SLACK_S
     would_lose = has_missed_writes or any(one.is_unconnectable for one in standing.replicas if one.is_eligible)
     return standing.paused or (would_lose and not standing.failing_over)

@@ -97,6 +97,7 @@ RULES = {
     "never reached master": Rule(election._partitioned_until_ms, _always(0)),
     "returned master": Rule(failover._has_come_back, _always(False)),
     "simultaneous requests": Rule(election._is_outvoted, _always(False)),
+    "outdated request": Rule(failover._was_ordered_before_restart, _always(False)),
     "conflict in one epoch": Rule(conflicts.settle, _always([])),
     "members recalled": Rule(recall.check, _always([])),
     # Whom to promote

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.unit.model.given import (
     DOWN_AFTER_MS,
@@ -648,6 +649,20 @@ def test_forced_failover_needs_no_votes_and_tells_all_the_same() -> None:
     assert heard.one(e.FailoverStarted).mode is FailoverMode.FORCED
     assert heard.one(e.LeaderElected).votes == 1
     assert not heard.has(e.WentDown)
+
+
+@pytest.mark.parametrize(("uptime_ms", "is_promoted"), [(0, False), (600_000, True)])
+def test_a_forced_failover_that_tilt_has_delayed_spares_a_restarted_master(uptime_ms: int, is_promoted: bool) -> None:
+    kit = given()
+    kit.now_ms += 3000
+    assert kit.wait(10).has(e.TiltEntered)
+    kit.failover()
+    kit.lose(MASTER)
+    kit.wait(3000)
+    kit.servers[MASTER].info = replace(kit.servers[MASTER].info, uptime_ms=uptime_ms)
+    kit.find(MASTER)
+    heard = kit.wait(31_000)
+    assert (heard.has(e.PromotionSent), heard.has(e.FailoverAborted)) == (is_promoted, not is_promoted)
 
 
 def test_forced_failover_waits_only_a_moment_for_a_peer_that_does_not_answer() -> None:

@@ -61,6 +61,8 @@ LOST_MS = 2000
 """A candidate that answers nothing for longer is taken for dead, unless it is busy with the promotion."""
 SETTLING_MS = 3000
 """How long a move waits for replicas that are connecting to the master, as after the last move."""
+UPTIME_ERROR_MS = 1000
+"""INFO reports the uptime in whole seconds."""
 EXCHANGED = "has a new run ID, and may no longer have the data it was chosen for"
 
 
@@ -110,6 +112,9 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
     waited = s.now_ms - failover.phase_since_ms >= FRESH_INFO_WAIT_MS
     if not waited and any(awaited_info(s, master, failover)):
         return
+    if _was_ordered_before_restart(s, master, failover):
+        yield abort(s, master, Abort.NO_GOOD_REPLICA, "the master has restarted since the failover was requested")
+        return
     if _has_come_back(master, failover):
         if not _is_down_for_others(s, master):
             yield abort(s, master, Abort.NO_GOOD_REPLICA)
@@ -142,6 +147,15 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
 
 def _has_come_back(master: Master, failover: Failover) -> bool:
     return failover.mode is FailoverMode.AUTOMATIC and not master.s_down
+
+
+def _was_ordered_before_restart(s: Situation, master: Master, failover: Failover) -> bool:
+    """``serve`` forces a failover to say that the master's process is dead. TILT can hold that up without limit, and it
+    would then discard writes of the next process. That one is replaced by the usual rules if it lacks data."""
+    if failover.mode is not FailoverMode.FORCED or failover.order is not None or master.s_down:
+        return False
+    started_at_ms, ordered_at_ms = s.server(master).started_at_ms, s.observations.masters[master.name].attempted_at_ms
+    return started_at_ms is not None and ordered_at_ms is not None and started_at_ms > ordered_at_ms + UPTIME_ERROR_MS
 
 
 def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
