@@ -24,6 +24,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.servers import overwrites, relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
+from trio_sentinel.model.servers.data.positions import is_lagging
 from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.situation import Situation
@@ -71,6 +72,8 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     wiped: bool = False
     """Whether it had its data only in memory, and has exited or seems to have lost power with this sentinel. False in
     a minority, which may have lost power alone."""
+    lagging: bool = False
+    """Whether it is known to lack more than the writes that were in flight."""
     relay: RelayReport | None = None
     """None without a relay, or without durable mode."""
 
@@ -428,6 +431,7 @@ def _replica(
         version=_version(observed),
         differences=outlook.differences,
         wiped=of_master.reaches_majority and observed is not None and is_wiped(master, observed),
+        lagging=observed is not None and is_lagging(s, master, observed),
         relay=_relay(s, master, replica.address),
     )
 

@@ -78,6 +78,8 @@ class Replica:
     """How long it will at least go on loading, at its present speed."""
     wiped: bool = False
     """Whether a sentinel reports that it had no file, and has lost power."""
+    lagging: bool = False
+    """Whether a sentinel reports that it lacks more than the writes that were in flight."""
     away_s: float | None = None
     """If the sentinel does not reach it: for how long."""
 
@@ -255,9 +257,9 @@ def master_has(info: Fields, saved: Saved) -> bool:
 
 
 def is_in_sync(standing: Standing, replica: Replica) -> bool:
-    """Whether a replica had its link to the master until that ended. A link to another server shows nothing: that one
+    """Whether a replica kept up with the master until that ended. A link to another server shows nothing: that one
     may be a replaced master."""
-    if any(one.address == replica.follows for one in standing.replicas):
+    if replica.lagging or any(one.address == replica.follows for one in standing.replicas):
         return False
     return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)
 

@@ -134,8 +134,10 @@ class Sentinels:
             found += map(replica_of_sentinel, list(listed.values())[len(asked) :])
             overrides = _overrides(answers[2])
             drains = {one.order.removeprefix("drain ") for one in overrides if one.kind == "drain"}
-            wiped = {one.address for report in explained_masters(answers[3]) for one in report.replicas if one.wiped}
-            found = [evolve(one, wiped=str(one.address) in wiped) for one in found]
+            reports = [one for report in explained_masters(answers[3]) for one in report.replicas]
+            wiped = {one.address for one in reports if one.wiped}
+            lagging = {one.address for one in reports if one.lagging}
+            found = [evolve(one, wiped=f"{one.address}" in wiped, lagging=f"{one.address}" in lagging) for one in found]
             return standing_of(
                 master,
                 (evolve(one, drained=not drains.isdisjoint((one.address.host, str(one.address)))) for one in found),

@@ -167,3 +167,39 @@ def test_the_clients_of_a_replaced_master_are_disconnected_once_and_while_they_w
     assert kit.hello(master=R1, config_epoch=1).has(e.MasterSwitched)
     assert len(kit.wait(2 * stranded_clients.REPEAT_MS).all(fx.DropClients)) in disconnections
     assert not kit.wait(60_000).has(fx.DropClients)
+
+
+def behind_a_slow_link(size, length_ms):
+    """An INFO of the master shows `size` bytes that its replica never gets. The link ends `length_ms` later."""
+    kit = deployment(replicas=1, aof_bytes=700)
+    reports(kit, MASTER, written_offset=1000 + size)
+    while kit.engine.observations.servers[kit.master.link()].written_offset == 1000:
+        kit.wait(100)
+    kit.wait(length_ms)
+    reports(kit, R1, **NO_LINK)
+    return kit
+
+
+@pytest.mark.parametrize(
+    ("size", "length_ms", "is_lagging"), [(50_000, 500, False), (50_000, 12_000, True), (20_000_000, 500, True)]
+)
+def test_a_replica_that_is_known_to_lag_does_not_replace_a_loading_master(size, length_ms, is_lagging) -> None:
+    kit = behind_a_slow_link(size, length_ms)
+    kit.servers[MASTER].pong = "LOADING"
+    restarts(kit, MASTER, replid=NEW, loading=True, loading_left_ms=60_000)
+    kit.wait(DOWN_AFTER_MS + 25_000)
+    assert bool(promoted(kit)) != is_lagging
+    assert not is_lagging or report(kit).replicas[0].lagging
+
+
+@pytest.mark.parametrize(("silent_ms", "is_early"), [(0, True), (20_000, False)])
+def test_a_restarted_sentinel_does_not_take_a_silent_link_for_a_working_one(silent_ms, is_early) -> None:
+    kit = deployment(replicas=1)
+    kit.lose(MASTER)
+    kit.lose(R1)
+    kit.restart()
+    kit.wait(DOWN_AFTER_MS + 12_000)
+    reports(kit, R1, master_silent_ms=DOWN_AFTER_MS + 12_000 + silent_ms)
+    kit.find(R1)
+    kit.wait(5000)
+    assert bool(promoted(kit)) == is_early

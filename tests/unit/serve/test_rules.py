@@ -123,6 +123,12 @@ def test_a_firewalled_replica_is_awaited_only_once_a_failover_is_in_flight(faili
     assert lead_of(standing, firewalled, Saved(is_log=True)) is expected
 
 
+def test_an_append_only_file_does_not_wait_for_a_replica_that_is_known_to_lag() -> None:
+    lagging = evolve(FOLLOWED, lagging=True)
+    assert not lead(lagging, Saved(is_log=True))
+    assert lead(lagging) is Lead.CERTAIN, "it still has more than an old dump"
+
+
 def test_a_replica_that_sentinels_never_promote_does_not_keep_a_master_with_data_waiting() -> None:
     assert not lead(evolve(FOLLOWED, priority=0))
 

@@ -14,6 +14,7 @@ from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.servers.data.positions import is_lagging
 from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.servers.overwrites import rescued
@@ -356,6 +357,8 @@ class ServedServer(FakeServer):
         is_down, server = master.replicas[address].s_down, self._cluster.servers.get(address)
         drained = is_drained(sentinel.engine.state, address, sentinel.clock_ms())
         observed = sentinel.engine.observations.servers[master.name, address]
+        s = situation_at(sentinel.engine.state, sentinel.engine.observations, sentinel.clock_ms())
+        lagging = is_lagging(s, master, observed)
         here, there = self.address.host, address.host
         opens = self.network.connects(here, there) and self.network.opens(here, there)
         if server is not None and server.responds and opens and not is_down:
@@ -377,6 +380,7 @@ class ServedServer(FakeServer):
                 loading_left_s=_loading_left_s(server),
                 full_sync=server.syncing,
                 drained=drained,
+                lagging=lagging,
             )
         away = is_down or not observed.command.open
         linked = not away and bool(observed.master_link_up)
@@ -390,14 +394,10 @@ class ServedServer(FakeServer):
             priority=observed.priority,
             reported_offset=observed.repl_offset,
             drained=drained,
-            wiped=is_wiped(master, observed) and _reaches_majority(sentinel, master),
+            wiped=is_wiped(master, observed) and reaches_majority(s, master),
+            lagging=lagging,
             away_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000 if away else None,
         )
-
-
-def _reaches_majority(sentinel: SimSentinel, master: Master) -> bool:
-    engine = sentinel.engine
-    return reaches_majority(situation_at(engine.state, engine.observations, sentinel.clock_ms()), master)
 
 
 def _loading_left_s(server: FakeServer) -> int:

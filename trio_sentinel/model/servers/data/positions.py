@@ -6,6 +6,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Timeline, ancestry
+from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
@@ -58,7 +59,7 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
         has_written = observed.replid in ledger.replids
         if observed.restarted_at_ms is not None or not (has_written or observed.data.is_promoted):
             return False
-    elif not kept_its_link(s, master, observed):
+    elif not kept_its_link(s, master, observed) or is_lagging(s, master, observed):
         return False
     if ledger.newest is None or (at_master.restart is not None and observed.replid == at_master.replid):
         return True
@@ -67,6 +68,22 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
         return reached is not None
     last = at_master.point
     return reached >= (last.offset if last is not None and last.replid == ledger.newest else ledger.head)
+
+
+def is_lagging(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica is known to lack more than what was in flight, as behind a slow link: a large part of what the
+    master had reported before, or anything that the master had for long enough to send it."""
+    at_master = s.server(master)
+    if observed.data is None or observed.data.as_master:
+        return False
+    point, asked_at_ms = observed.data.point, observed.info_asked_at_ms
+    before_restart = None if at_master.restart is None else at_master.restart.had
+    for had in (at_master.data, at_master.earlier_data, before_restart):
+        if had is not None and had.as_master and had.point.replid == point.replid and had.at_ms < asked_at_ms:
+            has_had_time = min(asked_at_ms, _served_at_ms(master, at_master)) - had.at_ms > MAX_LAG_MS
+            if had.point.offset - point.offset > (0 if has_had_time else LAG_BYTES):
+                return True
+    return False
 
 
 def is_in_backlog(reading: InfoReading, behind: int) -> bool:
@@ -115,15 +132,14 @@ def absent_ms(observed: ServerObservation, since_ms: Millis, until_ms: Millis) -
 
 
 def missed_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
-    """For how long the process that wrote the ledger's newest entry has served without a replica. A master
-    that this sentinel has never reached may have served until it was first found silent."""
+    """For how long the process that wrote the ledger's newest entry has served without a replica."""
     at_master = s.server(master)
     tells_time = not (
         observed.master_link_up or observed.master_link_down_ms == NEVER_SYNCED_MS or _is_master(observed)
     )
     if (wrote_at_ms := at_master.wrote_at_ms) is None:
-        is_unseen = tells_time and at_master.run_id is None and at_master.silent_since_ms is not None
-        return max(observed.missed_ms, absent_ms(observed, -NO_END, at_master.silent_since_ms or 0) * is_unseen)
+        until_ms = _unseen_until_ms(at_master) if tells_time else None
+        return max(observed.missed_ms, 0 if until_ms is None else absent_ms(observed, -NO_END, until_ms))
     served_at_ms = _served_at_ms(master, at_master)
     if tells_time:
         return absent_ms(observed, -NO_END, served_at_ms)
@@ -137,6 +153,11 @@ def _served_at_ms(master: Master, at_master: ServerObservation) -> Millis:
     return max(at_master.wrote_at_ms or 0, at_master.last_ok_at_ms if is_same and serves else 0)
 
 
+def _unseen_until_ms(at_master: ServerObservation) -> Millis | None:
+    """A master that this sentinel has never reached may have served until it was first found silent."""
+    return at_master.silent_since_ms if at_master.run_id is None else None
+
+
 def _is_master(observed: ServerObservation) -> bool:
     return observed.data is not None and observed.data.as_master
 
@@ -148,10 +169,11 @@ def kept_its_link(s: Situation, master: Master, observed: ServerObservation) -> 
         return False
     if not observed.master_link_up:
         return missed_ms(s, master, observed) <= LINK_MARGIN_MS
-    if observed.master_silent_ms <= MAX_LAG_MS or s.server(master).wrote_at_ms is None:
+    if observed.master_silent_ms <= MAX_LAG_MS:
         return True
-    heard_at_ms = observed.linked_at_ms - observed.master_silent_ms
-    return _served_at_ms(master, s.server(master)) - heard_at_ms <= MAX_LAG_MS
+    at_master, heard_at_ms = s.server(master), observed.linked_at_ms - observed.master_silent_ms
+    served_at_ms = _unseen_until_ms(at_master) if at_master.wrote_at_ms is None else _served_at_ms(master, at_master)
+    return served_at_ms is None or served_at_ms - heard_at_ms <= MAX_LAG_MS
 
 
 def follows_another(s: Situation, master: Master, observed: ServerObservation) -> bool:
