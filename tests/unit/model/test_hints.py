@@ -19,9 +19,12 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observe.probes.hellos import CONFIRMATION_GAP_MS
+from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, ServerLink
 
 MOCK = Address("10.9.9.9", 7000)
+ALIAS = Address("alias", 6379)
+NAMES = GlobalSettings(resolve_hostnames=True, announce_hostnames=True)
 
 
 def hello(named, *, by=P1, epoch=50, on=R2):
@@ -79,3 +82,20 @@ def test_a_flood_of_hints_causes_few_requests() -> None:
     for _ in range(100):
         asked += len(kit.hear(hello(MOCK)).all(fx.PollInfo)) + len(kit.wait(10).all(fx.PollInfo))
     assert 0 < asked <= 3 * (1 + 1000 // CONFIRMATION_GAP_MS)
+
+
+def test_another_name_of_the_master_is_not_adopted() -> None:
+    known = Address("redis-a", 6379)
+    kit = given(address=known, globals_=NAMES, settled=False)
+    kit.hear(i.NameResolved(known.host, MASTER.host), i.NameResolved(ALIAS.host, MASTER.host))
+    kit.wait(2000)
+    heard = kit.hear(hello(ALIAS))
+    assert ALIAS not in [one.address for one in (*heard.all(fx.OpenLink), *kit.wait(3000).all(fx.OpenLink))]
+    assert (kit.master.address, kit.master.config_epoch) == (known, 0)
+
+
+def test_a_promoted_replica_keeps_its_known_address() -> None:
+    kit = given(globals_=NAMES)
+    kit.hear(i.NameResolved(ALIAS.host, R1.host))
+    kit.info(R1, master_info(run_id=kit.master.replicas[R1].run_id))
+    assert kit.hear(hello(ALIAS)).one(e.MasterSwitched).new == R1

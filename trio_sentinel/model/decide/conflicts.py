@@ -69,10 +69,10 @@ def settle(s: Situation, heard: HelloHeard, switch: Switch) -> Iterator[Event]:
         if not is_its_replica and (is_majority(mine[1], master.voters) or periods >= SPOKEN_PERIODS):
             yield EpochRaised(epoch=epoch, subject=subject)
             yield ConfigEpochAdopted(subject=subject, epoch=epoch)
-    elif periods >= GIVEN_PERIODS and hints.is_confirmed(s, master, heard):
+    elif periods >= GIVEN_PERIODS and (new := hints.confirmed_address(s, master, heard)) is not None:
         yield EpochRaised(epoch=epoch, subject=subject)
         by = s.state.subject_of_peer(master, hello.run_id, Address(hello.host, hello.port))
-        yield switch(s, master, other, epoch, by)
+        yield switch(s, master, new, epoch, by)
 
 
 def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:

@@ -367,10 +367,11 @@ def hear_hello(s: Situation, heard: HelloHeard, switch: Switch) -> Iterator[Even
         yield from _peer_moves(s, master, hello.run_id, address)
     told = max(hello.current_epoch, hello.config_epoch)  # rule R5
     yield from trust.raised(s.state, told, s.state.subject_of_master(master), s.now_ms)
-    if trust.may_be_old(s.state, master, hello.config_epoch, proof) or not hints.is_confirmed(s, master, heard):
+    if trust.may_be_old(s.state, master, hello.config_epoch, proof):
         return
-    if master.config_epoch < hello.config_epoch <= trust.credible_epoch(s.state, told, s.now_ms):
-        yield from _newer_configuration(s, master, hello, switch)
+    is_newer = master.config_epoch < hello.config_epoch <= trust.credible_epoch(s.state, told, s.now_ms)
+    if is_newer and (new := hints.confirmed_address(s, master, heard)) is not None:
+        yield from _newer_configuration(s, master, replace(hello, master_host=new.host), switch)
 
 
 def meet_peer(s: Situation, run_id: RunId, local_host: str) -> Iterator[Event]:

@@ -296,7 +296,9 @@ def to_successor(s: Situation, peer: PeerObservation) -> Iterator[Effect]:
 def ask_for_confirmation(s: Situation, heard: HelloHeard) -> None:
     """Keep a newer configuration that the servers have not confirmed, and ask them now (``peers/hints.py``)."""
     master = s.state.masters.get(heard.hello.master)
-    if master is None or heard.hello.config_epoch <= master.config_epoch or hints.is_confirmed(s, master, heard):
+    if master is None or heard.hello.config_epoch <= master.config_epoch:
+        return
+    if hints.confirmed_address(s, master, heard) is not None:
         return
     timer = s.observations.masters[master.name]
     timer.hint, timer.hint_at_ms = heard, s.now_ms
@@ -316,7 +318,7 @@ def take_confirmed(s: Situation, master: Master) -> HelloHeard | None:
     if (hint := timer.hint) is None:
         return None
     is_recent = s.now_ms - timer.hint_at_ms <= s.state.timing.publish_period_ms
-    if is_recent and not hints.is_confirmed(s, master, hint):
+    if is_recent and hints.confirmed_address(s, master, hint) is None:
         return None
     timer.hint = None
     return hint if is_recent else None
