@@ -99,3 +99,10 @@ def test_a_promoted_replica_keeps_its_known_address() -> None:
     kit.hear(i.NameResolved(ALIAS.host, R1.host))
     kit.info(R1, master_info(run_id=kit.master.replicas[R1].run_id))
     assert kit.hear(hello(ALIAS)).one(e.MasterSwitched).new == R1
+
+
+@pytest.mark.parametrize("syncing", [False, True])
+def test_a_replica_without_a_link_confirms_only_while_it_receives_a_snapshot(syncing) -> None:
+    kit = given()
+    kit.info(R2, replica_info(MOCK, run_id=kit.master.replicas[R2].run_id, master_link_up=False, syncing=syncing))
+    assert kit.hear(hello(MOCK)).has(e.MasterSwitched) is syncing

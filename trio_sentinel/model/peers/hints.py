@@ -45,4 +45,5 @@ def _reported_master(s: Situation, master: Master, member: Master | Replica) -> 
         return None
     if member.role is Role.MASTER:
         return member.address
-    return observed.replicates_from if observed.master_host is not None else None
+    # Without a link, ``master_host`` is only a setting, which outlives the master that it points to.
+    return observed.replicates_from if observed.master_link_up or observed.syncing else None
