@@ -8,6 +8,8 @@ sentinels can do that for them.
 from __future__ import annotations
 
 from trio_sentinel.model.inputs import HelloHeard
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Proof, Role
@@ -28,12 +30,15 @@ def confirmed_address(s: Situation, master: Master, heard: HelloHeard) -> Addres
     is_from_file = sender is not None and sender.came_at_ms is None
     if heard.server is None and (is_member or is_from_file or not s.is_healthy(master)):
         return named
-    if master.s_down and s.state.same_address(master.address, named):
+    is_being_replaced = master.s_down or master.current_address != master.address
+    if is_being_replaced and s.state.same_address(master.address, named):
         return None  # its replicas still follow it, and a forged epoch would undo the failover
     for member in members:
         address = _reported_master(s, master, member)
         # The servers confirm a server, and not the hello's name for it: its owner can point that elsewhere later.
-        if address is not None and s.state.names_same_server(address, named):
+        if address is None or not s.state.names_same_server(address, named):
+            continue
+        if not _is_superseded(s, master, address, witness=s.server(master, member.address)):
             return address
     return None
 
@@ -47,3 +52,22 @@ def _reported_master(s: Situation, master: Master, member: Master | Replica) -> 
         return member.address
     # Without a link, ``master_host`` is only a setting, which outlives the master that it points to.
     return observed.replicates_from if observed.master_link_up or observed.syncing else None
+
+
+def _is_superseded(s: Situation, master: Master, address: Address, *, witness: ServerObservation) -> bool:
+    """Whether the server at `address` may have the master role without a promotion, while the current master answers.
+
+    A former master keeps that role until it is demoted, a restart can restore it, and replicas may still be linked to
+    it. Such a server succeeds the current master only if its data, which `witness` has, forks from that master's."""
+    known = next((one for one in master.replicas.values() if s.state.same_address(one.address, address)), None)
+    answers = master.role is Role.MASTER and not master.s_down and s.server(master).command.open
+    if known is None or not answers or (newest := master.ledger.newest) is None:
+        return False
+    observed = s.server(master, known.address)
+    has_restarted = observed.restarted_at_ms is not None
+    if not (known.was_master or has_restarted):
+        return False
+    if has_restarted and not (observed.data is not None and observed.data.is_promoted):
+        return True  # a start from a dump forks too
+    point = witness.point
+    return point is None or point.replid == newest or newest not in ancestry(s.lineage(master).forks, point)
