@@ -62,9 +62,7 @@ class Hub:
         if feed is None:
             feed = self._feeds[known.settings.key] = Feed(self, known.settings)
         feed.followers.add(known)
-        if known.wants_replicas and not feed.wants_replicas:
-            feed.wants_replicas = True
-            feed.rules.ask_all()
+        feed.wants_replicas |= known.wants_replicas
         feed.step()
 
     def leave(self, known: Known) -> None:

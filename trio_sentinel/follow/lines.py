@@ -21,7 +21,6 @@ class Listener(Protocol):
     """An object that asks for a master, and gets the answers."""
 
     settings: Settings
-    wants_replicas: bool
 
     def heard(self, sentinel: Address, answer: Answer) -> None:
         """An answer to a question."""
@@ -59,7 +58,7 @@ class Line:
         """Ask for the master of `listener`, which hears of it from now on."""
         self._listeners.add(listener)
         self._asked.append(listener)
-        question = self._talk.question(listener.settings.name, replicas=listener.wants_replicas)
+        question = self._talk.question(listener.settings.name)
         if self._writer is None:
             self._unsent += question
         else:

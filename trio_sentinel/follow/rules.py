@@ -5,6 +5,8 @@ argument.
 2. At startup, a single sentinel's answer is accepted only if no other responds.
 3. An address is used only while a reachable sentinel reports it, and after the server has confirmed its role.
 4. Once all reachable sentinels report another server, writes to the old one are blocked.
+5. Any client that may publish on a server can pose as a sentinel, and be discovered. So while sentinels that the
+   application configured answer, a server that none of them knows is not used.
 
 Times are seconds on a monotonic clock.
 """
@@ -42,9 +44,16 @@ class Answer:
     peers: Mapping[str, Address] = Factory(dict)
     """The other sentinels that it knows, by id."""
     replicas: tuple[Address, ...] = ()
-    """The replicas, if it was asked for them."""
     withheld: str = ""
-    """Why it does not report them, or the master."""
+    """Why it does not report the replicas, or the master."""
+    is_relayed: bool = False
+    """Whether `address` has the port of a relay, while `replicas` have the servers' own ports."""
+
+    def may_know(self, server: Address) -> bool:
+        """Whether `server` is its master or one of its replicas, as far as this answer shows."""
+        if self.withheld or server == self.address:
+            return True
+        return any(one.host == server.host for one in self.replicas) if self.is_relayed else server in self.replicas
 
 
 @frozen
@@ -137,7 +146,7 @@ class Follower:
         answers = [one.answer for one in self._sentinels.values() if one.answer and one.answer.address == self.named]
         if not answers:
             return None
-        found = frozenset(address for answer in answers for address in answer.replicas)
+        found = frozenset(address for answer in answers for address in answer.replicas if self._may_use(address))
         return found - {self.named}, next((answer.withheld for answer in answers if answer.withheld), "")
 
     def problems(self) -> str:
@@ -197,11 +206,6 @@ class Follower:
         self._is_master = False
         self._role_problem = "a connection failed"
         self._roles_asked, self._ask_role_at = 0, now
-
-    def ask_all(self) -> None:
-        """Ask each sentinel now, and not only when it is due."""
-        for one in self._sentinels.values():
-            one.ask_now = True
 
     # ---------------------------------------------------------------- what to do
 
@@ -282,6 +286,8 @@ class Follower:
         self._asked_where_to = None
         answers = {one.answer.sentinel_id: one.answer for one in self._sentinels.values() if one.answer is not None}
         said = [(answer.address, answer) for answer in answers.values() if answer.address is not None]
+        # The current master stays eligible: a configured sentinel may return with a file that predates it.
+        said = [(address, answer) for address, answer in said if address == self._named or self._may_use(address)]
         if not said:
             self._is_named = False  # the master is unknown, so connections stay as they are, and there are no new ones
             return
@@ -295,6 +301,12 @@ class Follower:
         else:
             stays = any(address == self._named for address, _ in said)
             self._follow(self._named if stays else None, now)
+
+    def _may_use(self, server: Address) -> bool:
+        """Whether `server` may be sent the password (rule 5). A failover promotes a known replica, so it does not wait
+        for the configured sentinels to learn of it."""
+        configured = [one.answer for one in self._sentinels.values() if one.given and one.answer and one.answer.address]
+        return not configured or any(answer.may_know(server) for answer in configured)
 
     def _may_follow(self, best: Address, epoch: int, count: int, known: int, now: float) -> bool:
         """Whether `best` is right, which `count` of `known` sentinels name with the newest `epoch` heard now."""

@@ -57,12 +57,10 @@ class SentinelTalk(_Talk):
         """How many replies each question will have."""
         self._replies: list[Any] = []
 
-    def question(self, name: str, *, replicas: bool = False) -> bytes:
+    def question(self, name: str) -> bytes:
         """Ask for the master `name`, and for its replicas."""
         # The epoch is asked before the address, so that an old address never comes with a new epoch.
-        commands = [("MYID",), ("SENTINELS", name), ("MASTER", name), ("GET-MASTER-ADDR-BY-NAME", name)]
-        if replicas:
-            commands.append(("REPLICAS", name))
+        commands = [("MYID",), *((one, name) for one in ("SENTINELS", "MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"))]
         self._asked.append(len(commands))
         return b"".join(resp.bulks(["SENTINEL", *words]) for words in commands)
 
@@ -109,7 +107,7 @@ def _check(reply: Any) -> None:
         raise Refused(reply.text[:MAX_TEXT])
 
 
-def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = None) -> Answer:
+def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any) -> Answer:
     """What the replies say together."""
     if isinstance(master, ErrorText) and master.text.startswith(("NOPERM", "NOAUTH")):
         _check(master)
@@ -127,6 +125,7 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
         peers=_peers(peers),
         replicas=_replicas(replicas) or _read_replicas(master) if isinstance(replicas, list) else (),
         withheld=replicas.text[:MAX_TEXT] if isinstance(replicas, ErrorText) else "",
+        is_relayed=READ_REPLICAS in as_map(master),
     )
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from trio_sentinel.follow.rules import MAX_SENTINELS, Answer, AskRole, AskSentinel, Disconnect, Follower
 from trio_sentinel.model.values import Address
 
 OLD, NEW = Address("10.0.0.1", 6379), Address("10.0.0.2", 6379)
 SENTINELS = tuple(Address(f"10.0.1.{number}", 26379) for number in (1, 2, 3))
+DISCOVERED, MOCK = Address("10.9.9.9", 26379), Address("10.9.9.9", 7000)
 ASK_EVERY, TIMEOUT = 3.0, 1.0
 
 
@@ -190,3 +193,46 @@ def test_a_sentinel_that_is_gone_for_good_does_not_keep_the_old_configuration() 
     for number in (0, 1):
         follower.heard(SENTINELS[number], anew[number], 63.0)
     assert follower.named == NEW
+
+
+def with_a_discovered_sentinel(withheld: str = "") -> Follower:
+    """A follower of OLD. Its only configured sentinel knows the replica NEW, unless it withholds that."""
+    follower = Follower(SENTINELS[:1], ask_every=ASK_EVERY, timeout=TIMEOUT)
+    follower.orders(0.0)
+    follower.heard(SENTINELS[0], Answer("id0", OLD, 1, {"id9": DISCOVERED}, () if withheld else (NEW,), withheld), 0.0)
+    assert AskSentinel(DISCOVERED) in follower.orders(0.0)
+    follower.heard(DISCOVERED, Answer("id9", OLD, 1), 0.0)
+    assert AskRole(OLD) in follower.orders(0.0)
+    follower.role_told(OLD, None, 0.0)
+    return follower
+
+
+def test_a_discovered_sentinel_does_not_lead_to_an_unknown_server() -> None:
+    follower = with_a_discovered_sentinel()
+    follower.heard(DISCOVERED, Answer("id9", MOCK, 500), 1.0)
+    assert AskRole(MOCK) not in follower.orders(1.0)
+    assert (follower.address, follower.epoch) == (OLD, 1)
+    follower.heard(SENTINELS[0], Answer("id0", NEW, 2), 2.0)
+    assert follower.named == NEW, "its epoch does not outrank a real failover"
+
+
+def test_a_discovered_sentinel_adds_no_unknown_replica() -> None:
+    follower = with_a_discovered_sentinel()
+    follower.heard(DISCOVERED, Answer("id9", OLD, 1, replicas=(MOCK,)), 1.0)
+    assert follower.replicas() == ({NEW}, "")
+
+
+@pytest.mark.parametrize("withheld", ["", "NOPERM"])
+def test_a_discovered_sentinel_may_be_the_first_to_report_a_failover(withheld: str) -> None:
+    follower = with_a_discovered_sentinel(withheld)
+    follower.heard(DISCOVERED, Answer("id9", NEW, 2), 1.0)
+    assert follower.named == NEW
+
+
+def test_discovered_sentinels_replace_the_configured_ones() -> None:
+    follower, added = with_a_discovered_sentinel(), Address("10.0.0.3", 6379)
+    follower.lost(SENTINELS[0], "gone", 1.0)
+    follower.heard(DISCOVERED, Answer("id9", added, 2), 1.0)
+    assert follower.named == added
+    follower.heard(SENTINELS[0], Answer("id0", OLD, 1, replicas=(NEW,)), 2.0)
+    assert follower.named == added, "it has returned with an outdated file"

@@ -13,11 +13,11 @@ SUBSCRIBED = resp.push([resp.bulk("subscribe"), resp.bulk("+switch-master"), res
 GREETED = resp.mapping([(resp.bulk("proto"), resp.integer(3))], 3) + SUBSCRIBED
 
 
-def answers(host: str, port: str) -> bytes:
-    """The four replies to a question, with an address that clients may get from anybody."""
+def answers(host: str, port: str, replicas: bytes = b"*0\r\n") -> bytes:
+    """The five replies to a question, with an address that clients may get from anybody."""
     peer = resp.fields([("name", "x"), ("ip", host), ("port", port), ("runid", "id2")], 3)
     master = resp.fields([("name", "orders"), ("config-epoch", 7)], 3)
-    return resp.bulk("id1") + resp.array([peer]) + master + resp.bulks([host, port])
+    return resp.bulk("id1") + resp.array([peer]) + master + resp.bulks([host, port]) + replicas
 
 
 def talk_about(*names: str) -> SentinelTalk:
@@ -44,19 +44,19 @@ def test_answers_and_switches_are_read_in_any_pieces() -> None:
 
 def test_a_sentinel_that_withholds_the_master_still_leads_to_its_peers() -> None:
     peer, withheld = resp.fields([("ip", "10.0.0.2"), ("port", 29379), ("runid", "id2")], 3), resp.error("IDONTKNOW")
-    [heard] = talk_about("orders").feed(GREETED + resp.bulk("id1") + resp.array([peer]) + withheld + withheld)
+    [heard] = talk_about("orders").feed(GREETED + resp.bulk("id1") + resp.array([peer]) + withheld * 3)
     assert heard == Answer("id1", None, peers={"id2": Address("10.0.0.2", 29379)}, withheld="IDONTKNOW")
 
 
-def test_replicas_are_told_to_who_asks_for_them() -> None:
+def test_an_answer_has_the_replicas_or_why_they_are_withheld() -> None:
     replica = resp.fields([("name", "x"), ("ip", "10.0.0.2"), ("port", 6379), ("runid", "")], 3)
     for reply, replicas, withheld in (
         (resp.array([replica]), (Address("10.0.0.2", 6379),), ""),
         (resp.error("NOPERM no permissions"), (), "NOPERM no permissions"),
     ):
         talk = SentinelTalk()
-        assert b"REPLICAS" in talk.question("orders", replicas=True)
-        [heard] = talk.feed(GREETED + answers("10.0.0.1", "1") + reply)
+        assert b"REPLICAS" in talk.question("orders")
+        [heard] = talk.feed(GREETED + answers("10.0.0.1", "1", reply))
         assert isinstance(heard, Answer)
         assert (heard.replicas, heard.withheld) == (replicas, withheld)
 
@@ -69,3 +69,13 @@ def test_nobody_is_led_to_an_impossible_address(host: str, port: str) -> None:
 def test_a_refused_login_is_told_in_the_words_of_the_sentinel() -> None:
     with pytest.raises(Refused, match="WRONGPASS"):
         SentinelTalk(password="x").feed(resp.error("WRONGPASS invalid username-password pair"))
+
+
+def test_on_the_discovery_port_a_replica_is_known_by_its_host() -> None:
+    """Once it is promoted, it is advertised with the port of its relay."""
+    master = resp.fields([("name", "orders"), ("config-epoch", 7), ("read-replicas", "10.0.0.2:6379")], 3)
+    replies = resp.bulk("id1") + resp.array([]) + master + resp.bulks(["10.0.0.1", "7379"]) + resp.array([])
+    [heard] = talk_about("orders").feed(GREETED + replies)
+    assert isinstance(heard, Answer)
+    assert heard.may_know(Address("10.0.0.2", 7379))
+    assert not heard.may_know(Address("10.0.0.9", 7379))

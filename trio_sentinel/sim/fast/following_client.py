@@ -109,7 +109,7 @@ class FollowingClient:
         if master is None:
             return Answer(str(state.my_id), None)
         peers = {str(run_id): peer.address for run_id, peer in master.peers.items()}
-        return Answer(str(state.my_id), master.current_address, master.config_epoch, peers)
+        return Answer(str(state.my_id), master.current_address, master.config_epoch, peers, tuple(master.replicas))
 
     def _named(self, address: Address) -> Address | None:
         """Which master a sentinel names now; None if it cannot be reached."""
