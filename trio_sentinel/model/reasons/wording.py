@@ -809,8 +809,8 @@ class Code(enum.Enum):
         "It did not authenticate with this file's shared secret, so no password was sent to it",
         "If it is yours, give it the same secret, or add its address to 'admit'")
     OPEN_GOSSIP = ("no-peer-authentication",
-        "Peers are not authenticated. A client that may publish on a server can pose as a sentinel, block failovers, "
-        "and get any password that sentinels send to each other", _AUTHENTICATE_PEERS)
+        "Peers are not authenticated. A client that may publish on a server can pose as a sentinel, block or cause "
+        "failovers, and get any password that sentinels send to each other", _AUTHENTICATE_PEERS)
     SHARED_PASSWORD = ("no-peer-authentication/password",
         "Peers are not authenticated, and are sent the same password as the servers of {master}. A client that may "
         "publish on a server can pose as a sentinel, and get it", _AUTHENTICATE_PEERS)
