@@ -267,8 +267,10 @@ def _name(record: SalvageRecord, at: datetime) -> str:
 
 def has_salvage_name(path: Path) -> bool:
     """Whether it is named like a salvage. That can be seen even if it cannot be read."""
-    which = r"[^-]{1,8}-[0-9]+|[0-9]{8}T[0-9]{6}\.[0-9]{6}"
-    return re.search(rf"-({which})(-precaution)?-(stream|snapshot|files|tail)$", path.name) is not None
+    server = r".+_[0-9]+|.{96}"  # `_name` may truncate it, and lose the port
+    which = r"[0-9a-f]{8}-[0-9]+|[0-9]{8}T[0-9]{6}\.[0-9]{6}"
+    name = rf".*[-_]({server})-({which})(-precaution)?-(stream|snapshot|files|tail)"
+    return re.fullmatch(name, path.name) is not None
 
 
 def _size(directory: Path) -> int:

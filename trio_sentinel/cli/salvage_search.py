@@ -9,12 +9,12 @@ from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Final
 
-from attrs import Factory, define
+from attrs import Factory, define, frozen
 
-from trio_sentinel.adapters.disk import load_file
 from trio_sentinel.adapters.extras_file import load_extras
 from trio_sentinel.adapters.salvage_dir import DRAFT, RECORD, Salvaged, has_salvage_name
-from trio_sentinel.adapters.system import EXTRAS
+from trio_sentinel.adapters.system import EXTRAS, NAME
+from trio_sentinel.cli.salvage_owner import Owner
 from trio_sentinel.errors import ConfigError, StartupError
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision.manifest import ETC, SENTINEL_STATE, SERVER_STATE
@@ -42,7 +42,8 @@ class Search:
         homes = [Path(SENTINEL_STATE), Path(CHART_VOLUME)]
         with self._reading(Path(SERVER_STATE)):
             homes += sorted(Path(SERVER_STATE).iterdir())
-        for directory in (*(home / "salvage" for home in homes), *_directories_of_serve()):
+        of_serve = filter(None, (one.salvage_dir for one in _processes()))
+        for directory in (*(home / "salvage" for home in homes), *of_serve):
             self.add_directory(directory)
 
     def add_sentinel(self, path: Path) -> bool:
@@ -57,14 +58,21 @@ class Search:
         return settings is not None
 
     def drop_other_deployments(self, path: Path, *, but: list[Salvaged]) -> None:
-        """Keep the salvages of the servers of this sentinel.conf or sentinel.toml. A file that is not rewritten lacks
-        the replicas, so servers are recognised by the master's name and by their port."""
-        ports: set[tuple[str, int]] = set()
-        with suppress(ConfigError, StartupError):
-            conf = path.with_suffix(".conf") if path.suffix == ".toml" else path
-            for master in load_file(str(conf), open_log=False).snapshot.masters:
-                ports.update((master.name, address.port) for address in (master.address, *master.replicas))
-        kept = [one for one in self.found if one in but or (one.record.master, _port(one.record.server)) in ports]
+        """Keep the salvages of the servers of this sentinel.conf or sentinel.toml. A script may replay or delete
+        them, so one that nothing ties to that sentinel is left out."""
+        processes = [*_processes()]
+        state_dirs = [Path(SENTINEL_STATE), *(place for one in processes for place in one.state_dirs)]
+        owner = Owner.load(path, state_dirs)
+        serves = [(place, one.option("--sentinels")) for one in processes if (place := one.salvage_dir) is not None]
+
+        def is_own(one: Salvaged) -> bool:
+            master, server = one.record.master, Address.read(one.record.server)
+            if server is not None and owner.has_server(master, server):
+                return True
+            writers = [sentinels for place, sentinels in serves if _is_same(place, one.path.parent)]
+            return bool(writers) and all(owner.is_among(master, sentinels) for sentinels in writers)
+
+        kept = [one for one in self.found if one in but or is_own(one)]
         if left_out := len(self.found) - len(kept):
             self.warnings.append(f"Left out {counted(left_out, 'salvage')} of other servers. Omit PATH to list all")
         self.found = kept
@@ -101,28 +109,50 @@ class Search:
             self.problems.append(f"Cannot read {path}: {error.strerror}{advice}")
 
 
-def _port(server: object) -> int | None:
-    return address.port if (address := Address.read(str(server))) is not None else None
-
-
 def _is_same(one: Path, other: Path) -> bool:
     with suppress(OSError):
         return one.samefile(other)
     return one == other
 
 
-def _directories_of_serve() -> Iterator[Path]:
-    """No file has to name them, so they are taken from the command lines."""
+@frozen
+class _Process:
+    """A running program. No file has to name its directories."""
+
+    path: Path
+    words: list[str]
+
+    @property
+    def salvage_dir(self) -> Path | None:
+        if "serve" not in self.words or not (value := self.option("--salvage-dir")):
+            return None
+        directory = self.path / "cwd" / value
+        with suppress(OSError):  # the search then reports that it cannot be read
+            directory = directory.resolve()
+        return directory
+
+    @property
+    def state_dirs(self) -> list[Path]:
+        """A sentinel replaces its command line with a title, but keeps its state directory open to lock it."""
+        with suppress(OSError):  # it has exited, or belongs to another user
+            if any(NAME in word for word in self.words):
+                return [one for one in (self.path / "fd").iterdir() if one.is_dir()]
+        return []
+
+    def option(self, name: str) -> str:
+        """Empty if it is not given. The last one counts."""
+        found = ""
+        for word, following in pairwise([*self.words, ""]):
+            given, _, value = word.partition("=")
+            found = (value or following) if given == name else found
+        return found
+
+
+def _processes() -> Iterator[_Process]:
     for process in Path(PROCESSES).glob("[0-9]*"):
         try:
             words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
         except OSError:  # it has exited, or is hidden from this user
             continue
-        options = takewhile("--".__ne__, words[words.index("serve") :] if "serve" in words else [])
-        for word, following in pairwise([*options, ""]):
-            name, _, value = word.partition("=")
-            if name == "--salvage-dir":
-                directory = process / "cwd" / (value or following)
-                with suppress(OSError):  # the search then reports that it cannot be read
-                    directory = directory.resolve()
-                yield directory
+        start = words.index("serve") if "serve" in words else 0  # a wrapper may have a "--" of its own
+        yield _Process(process, [*takewhile("--".__ne__, words[start:])])

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from tests.unit.adapters.test_salvage_dir import directory, record, save
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.cli import salvage_search
+from trio_sentinel.cli import salvage_owner, salvage_search
 from trio_sentinel.cli.salvage import salvage
 from trio_sentinel.wire.replication_stream import encoded
 
@@ -133,20 +133,89 @@ def test_every_salvage_of_the_host_is_listed_once(tmp_path: Path, capsysbinary: 
         (process := tmp_path / f"proc/{pid}").mkdir(parents=True)
         (process / "cwd").symlink_to(tmp_path)
         (process / "cmdline").write_text(f"trio-sentinel\0serve\0m\0--salvage-dir{value}\0--\0redis-server\0")
-    port = record().server.rpartition(":")[2]
-    (conf := tmp_path / "sentinel.conf").write_text(f"sentinel monitor {record().master} 10.9.9.9 {port} 2\n")
+    (conf := tmp_path / "sentinel.conf").write_text("sentinel monitor m ::1 6379 2\n")
     for words in ([], [conf]):
         assert sorted(one["path"] for one in json.loads(run(capsysbinary, *words, "--json")[1])) == sorted(paths)
-    conf.write_text(f"sentinel monitor {record().master} 10.9.9.9 1 2\n")
+    conf.write_text("sentinel monitor m ::1 1 2\n")
     text = run(capsysbinary, conf, "--json")[1]
     assert text.startswith("[]") and "Left out 7 salvages" in text
     assert paths[0] in run(capsysbinary, conf)[1]
 
 
-def test_a_folder_of_the_operator_is_no_damaged_salvage(tmp_path: Path, capsysbinary: Capture) -> None:
+MONITOR = "port 26380\nsentinel monitor m 127.0.0.1 7000 1\n"
+REPLICA = "sentinel known-replica m 127.0.0.1 7100\n"
+
+
+def is_listed(tmp_path: Path, capture: Capture, conf: str, *processes: str) -> bool:
+    """Whether the JSON list for this configuration has the salvage of m's server on 127.0.0.1:7100."""
+    save(directory(tmp_path / "data/salvage"), replace(record(), server="127.0.0.1:7100"), STREAM)
+    for pid, words in enumerate(processes):
+        (process := tmp_path / f"proc/{pid}").mkdir(parents=True, exist_ok=True)
+        (process / "cwd").symlink_to(tmp_path)
+        (process / "cmdline").write_text(f"trio-sentinel {words} ".replace(" ", "\0"))
+    (tmp_path / "sentinel.conf").write_text(conf)
+    return "data/salvage" in run(capture, tmp_path / "sentinel.conf", "--json")[1]
+
+
+@pytest.mark.parametrize(
+    ("monitored", "is_own"),
+    [
+        ("m 127.0.0.1", True),
+        ("m localhost", True),
+        ("m 192.0.2.1", True),
+        ("m 192.0.2.2", False),
+        ("m 127.0.0.2", False),
+        ("other 127.0.0.1", False),
+    ],
+)
+def test_the_host_of_a_salvage_must_match_too(tmp_path, capsysbinary, monkeypatch, monitored, is_own) -> None:
+    monkeypatch.setattr(salvage_owner, "is_local", lambda host: host != "192.0.2.2")
+    conf = f"sentinel resolve-hostnames yes\nsentinel monitor {monitored} 7100 1\n"
+    assert is_listed(tmp_path, capsysbinary, conf) is is_own
+
+
+@pytest.mark.parametrize(
+    ("sentinels", "is_own"),
+    [
+        (["127.0.0.1:1,127.0.0.1:26380"], True),
+        (["127.0.0.9:26381"], True),
+        (["127.0.0.1:26379"], False),
+        (["127.0.0.2:26380"], False),
+        (["127.0.0.1:26380", "127.0.0.1:26379"], False),
+    ],
+    ids=["this one", "a peer", "another port", "another host", "a shared directory"],
+)
+def test_a_server_that_the_file_lacks_is_known_by_its_sentinels(tmp_path, capsysbinary, sentinels, is_own) -> None:
+    conf = f"{MONITOR}bind 127.0.0.1\nsentinel known-sentinel m 127.0.0.9 26381 {'b' * 40}\n"
+    serves = (f"serve m --sentinels {one} --salvage-dir data/salvage -- redis-server" for one in sentinels)
+    assert is_listed(tmp_path, capsysbinary, conf, *serves) is is_own
+
+
+@pytest.mark.parametrize("port", [26380, 26379])
+@pytest.mark.parametrize("named_by", ["default", "toml", "environment", "process"])
+def test_a_replica_is_known_by_the_state_of_that_sentinel(tmp_path, capsysbinary, monkeypatch, named_by, port) -> None:
+    (state := tmp_path / ("var/lib/trio-sentinel" if named_by == "default" else "state")).mkdir(parents=True)
+    (state / "sentinel.conf").write_text(f"{MONITOR}{REPLICA}port {port}\n")
+    (tmp_path / "sentinel.toml").write_text('state_dir = "state"' if named_by == "toml" else "")
+    monkeypatch.setenv("TRIO_SENTINEL_STATE_DIR", str(state) if named_by == "environment" else "")
+    (tmp_path / "proc/0/fd").mkdir(parents=True)
+    (tmp_path / "proc/0/fd/3").symlink_to(state if named_by == "process" else "/dev/null")
+    assert is_listed(tmp_path, capsysbinary, MONITOR, "*:26380 [sentinel]") is (port == 26380)
+
+
+@pytest.mark.parametrize(
+    "name", ["old-files", "logs-2026-01-files", "before-upgrade-20270101-snapshot", "my-old-20270101-1-files"]
+)
+def test_a_folder_of_the_operator_is_no_damaged_salvage(tmp_path: Path, capsysbinary: Capture, name: str) -> None:
     save(directory(tmp_path), record(), STREAM)
-    (tmp_path / "old-files").mkdir()
+    (tmp_path / name).mkdir()
     assert run(capsysbinary, tmp_path)[0] == 0
+
+
+@pytest.mark.parametrize("change", [{"replid": None}, {"master": ""}, {"server": f"{'h' * 99}:1"}])
+def test_every_form_of_a_name_is_recognised_without_its_record(tmp_path, capsysbinary, change) -> None:
+    (save(directory(tmp_path), replace(record(), **change), STREAM) / "salvage.json").unlink()
+    assert run(capsysbinary, tmp_path)[0] == 1
 
 
 @pytest.mark.parametrize("level", [0, 2])
