@@ -89,10 +89,17 @@ def to_address(name: str, value: object, default_port: int | None = None) -> Add
 
 
 def to_compared_address(name: str, value: object) -> Address | None:
-    """For an argument that is only compared with addresses. A placeholder such as ``"unknown"`` equals none. What
-    looks like a host without its port is refused, because it would equal none either."""
-    is_placeholder = isinstance(value, str) and re.search("[.:]", value) is None
-    return None if is_placeholder or not value else to_address(name, value)
+    """For an argument that is only compared with addresses. A placeholder equals none: a word such as ``"unknown"``,
+    or an address with neither host nor port. What looks like a host without its port is refused, because it would
+    equal none either."""
+    is_placeholder = isinstance(value, str | bytes) and re.fullmatch("[^.:]*|:0?", _text(value)) is not None
+    is_empty = not (any(value) if isinstance(value, tuple | list) else value)
+    return None if is_placeholder or is_empty else to_address(name, value)
+
+
+def lacks_port(value: object) -> bool:
+    """Whether it is a host alone. The colons of an IPv6 address are no port."""
+    return isinstance(value, str | bytes) and (":" not in (text := _text(value).strip()) or is_ip(text.strip("[]")))
 
 
 def to_host(name: str, value: object) -> str:

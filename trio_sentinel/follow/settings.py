@@ -79,5 +79,5 @@ def _listed(given: object) -> Iterable[object]:
     if isinstance(given, Mapping):  # without a default port, which would silently replace that of {host: port}
         return [to_address("each key of sentinels", key) for key in given]
     if isinstance(given, Iterable) and not (isinstance(given, str | bytes) or is_pair(given)):
-        return given
+        return [one for one in given if not isinstance(one, str) or one.strip()]  # as from "a:1, ".split(",")
     return [given]

@@ -6,7 +6,7 @@ import re
 import time
 from typing import Final
 
-from trio_sentinel.arguments import AddressLike, Seconds, to_address, to_seconds
+from trio_sentinel.arguments import AddressLike, Seconds, lacks_port, to_address, to_seconds
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Connections, Known, MasterAddress, Told
@@ -105,8 +105,8 @@ class Followed:
 
     def doubt(self, address: AddressLike | None) -> None:
         """Report a failed connection. The address is used again once the server confirms that it is a master."""
-        lacks_port = isinstance(address, str) and ":" not in address  # no connection of ours leads there
-        if address is not None and not lacks_port:  # `current` is None during a failover
+        # `current` is None during a failover, and no connection of ours leads to a host without a port.
+        if address is not None and not lacks_port(address):
             self._target.failed(to_address("address", address))
 
 

@@ -9,7 +9,8 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, Final, TypeAlias, get_type_hints
+from types import NoneType, UnionType
+from typing import Any, Final, TypeAlias, get_args, get_type_hints
 
 from attrs import fields
 from msgspec import Struct
@@ -163,8 +164,11 @@ def with_declared_types(config: SentinelConfig) -> SentinelConfig:
     for name, hint in get_type_hints(SentinelConfig).items():
         if name.replace("_", "-") not in directives.KINDS and name not in OF_SENTINEL:
             value = getattr(config, name)
-            if value is None and isinstance(hint, type) and issubclass(hint, Struct) and name != "journal":
-                value = hint()  # the table's defaults; of the journal, None could also mean that there is none
+            table, *others = get_args(hint) if isinstance(hint, UnionType) else (hint,)
+            is_table = isinstance(table, type) and issubclass(table, Struct)
+            # As from ``wanted and Table()``. Of the journal, that could mean the defaults, or that there is none.
+            if is_table and value in (None, "", 0) and name != "journal":
+                value = None if NoneType in others else table()
             object.__setattr__(config, name, _converted(f"SentinelConfig.{name}", value, hint))
     return config
 

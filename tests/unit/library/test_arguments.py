@@ -58,7 +58,7 @@ async def test_wait_master_resolves_a_name_that_only_the_application_uses(sentin
     nursery.cancel_scope.cancel()
 
 
-@pytest.mark.parametrize("nobody", [Address("", 0), "", (), "unknown"])
+@pytest.mark.parametrize("nobody", [Address("", 0), "", (), "unknown", b"unknown", ("", 0), (None, None), ":0"])
 async def test_wait_master_takes_a_placeholder_for_no_master(sentinel, nobody):
     assert await sentinel.wait_master("orders", other_than=nobody) == MASTER
 
@@ -79,6 +79,21 @@ async def test_a_computed_argument_may_turn_out_empty(tmp_path):
         nothing = sentinel.events(())
         await move_master(sentinel)
     assert [event async for event in nothing] == []
+
+
+@pytest.mark.parametrize("empty", ["", False, 0])
+async def test_a_table_may_be_the_result_of_a_false_condition(tmp_path, empty):
+    async with open_sentinel(config(tmp_path, zones=empty, salvage=empty)) as sentinel:
+        assert sentinel.masters
+    with pytest.raises(api.ConfigError, match="journal must be"):
+        async with open_sentinel(config(tmp_path, journal=empty)):
+            pass
+
+
+def test_a_list_of_sentinels_may_end_with_a_comma():
+    assert follow_master("m", [str(MASTER), " ", ""])._settings.sentinels == (MASTER,)
+    with pytest.raises(ValueError, match="at least one sentinel"):
+        follow_master("m", [" "])
 
 
 async def test_false_does_not_stand_for_all_masters(tmp_path):
@@ -232,6 +247,14 @@ def test_a_password_may_be_a_number_as_yaml_reads_it():
 def test_the_current_master_can_be_doubted_while_there_is_none():
     with follow_master("m", [MASTER]) as master:
         master.doubt(master.current)
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", b"127.0.0.1", "::1", "[::1]"])
+def test_a_doubt_about_a_host_without_a_port_is_ignored(host):
+    with follow_master("m", [MASTER]) as master:
+        master.doubt(host)
+        with pytest.raises(ValueError, match="address must be"):
+            master.doubt("redis://127.0.0.1:6379")
 
 
 def test_a_simulation_can_be_seeded_with_a_name():
