@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import io
+import operator
 import re
 
 import pytest
+from msgspec.structs import replace
 from rich.console import Console
 
 from tests.sim.test_durable import assert_recovers, cut, deployment, happened, override, report, servers
@@ -15,6 +17,7 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records.override_kinds import Pause
+from trio_sentinel.model.settings import Relay
 from trio_sentinel.model.values import Origin, RelayAnswer
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.status import OwnReport
@@ -309,3 +312,32 @@ def test_relays_that_are_open_only_to_clients_are_no_outage(closed, has_clients,
     made.advance(5)
     found = report(made, "s2")
     assert (found.relay.state, found.diagnosis is None) == (state, has_clients)
+
+
+def closed_from_the_start(is_closed, ports: dict[str, int] | None = None) -> Deployment:
+    """As `with_a_firewall`, but no probe has ever passed it. `ports` is the key of ``[relay]``."""
+    made = deployment(down_after_s=DOWN_AFTER_S)
+    for number, server in enumerate(servers(made)):
+        closed = (one for index, one in enumerate(made.sentinels) if is_closed(index, number))
+        server.relay_faults = {made._host(one): UNREACHABLE for one in closed}
+        server.template += " relay=9379"
+    for one in made.sentinels:
+        state = made._sentinel(one).engine.state
+        state.extras = replace(state.extras, relay=Relay(ports=ports or {}))
+    made.advance(30)
+    return made
+
+
+@pytest.mark.parametrize("is_named", [False, True])
+@pytest.mark.parametrize("is_closed", [lambda *_: True, operator.ne], ids=["to all", "to other hosts"])
+def test_a_port_that_was_never_open_is_an_outage_only_if_the_settings_name_it(is_closed, is_named) -> None:
+    made = closed_from_the_start(is_closed, {"*": 9379} if is_named else None)
+    for found in (report(made, one) for one in made.sentinels):
+        assert (found.diagnosis is not None, found.degraded, found.relay.state == "unusable") == (is_named,) * 3
+    assert not happened(made, e.FailoverStarted)
+
+
+def test_one_open_relay_shows_that_the_others_should_be_open_too() -> None:
+    made = closed_from_the_start(lambda sentinel, server: server not in (0, sentinel))
+    assert "cannot connect to 192.0.2.2:9379" in switchover(made, "s2", 1)
+    assert closed_from_the_start(lambda sentinel, server: server == 0).master_address() != made.servers[0]

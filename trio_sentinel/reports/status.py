@@ -44,7 +44,7 @@ class RelayReport(Struct, frozen=True, kw_only=True):
     port: int
     state: Literal["ok", "suspect", "unusable", "unknown"]
     """``unusable`` if a quorum of the sentinels cannot use it, and ``suspect`` if fewer cannot. ``unknown`` before its
-    first probe, and if it has stopped answering together with its server."""
+    first probe, if it has stopped answering together with its server, and if its port may be open only to clients."""
 
 
 class ReplicaReport(Struct, frozen=True, kw_only=True):

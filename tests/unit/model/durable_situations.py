@@ -20,14 +20,14 @@ from tests.sim.test_durable import (
 from tests.sim.test_flushing import with_replicas_that_lack_files, with_rewritten_replicas
 from tests.sim.test_migrations import failed_over_during_cutover
 from tests.sim.test_rebuilt_hosts import two_hosts_are_rebuilt
-from tests.sim.test_relays import with_a_firewall, with_relays
+from tests.sim.test_relays import with_a_firewall
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
-from trio_sentinel.model.values import RelayAnswer, ServerLink
+from trio_sentinel.model.values import ServerLink
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.wire.server_users import read_users
 
@@ -333,7 +333,7 @@ def the_leader_waits_for_the_fence():
 
 @situation(Code.RELAY_UNUSABLE, "master: The relay is unusable: 3 of 3 sentinels cannot connect to 192.0.2.1:9379")
 def the_relays_port_is_closed():
-    return with_relays(*[RelayAnswer.UNREACHABLE] * 3)
+    return with_a_firewall(lambda sentinel, server: True)
 
 
 @situation(

@@ -26,8 +26,12 @@ def port_of(s: Situation, observed: ServerObservation) -> int | None:
     if the settings say that clients use none."""
     if s.state.extras.relay.is_off(observed.master):
         return None
+    return _configured_port(s, observed) or observed.notes.relay_port
+
+
+def _configured_port(s: Situation, observed: ServerObservation) -> int | None:
     reported = observed.address._replace(host=s.state.announced_host(observed.address.host))
-    return s.state.extras.relay.port_of(observed.master, reported) or observed.notes.relay_port
+    return s.state.extras.relay.port_of(observed.master, reported)
 
 
 def failing(s: Situation, master: Master) -> tuple[Address, ...]:
@@ -51,7 +55,17 @@ def in_use(s: Situation, master: Master) -> tuple[Address, ...]:
 def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
     """The sentinels that are up, and whose probes a server's relay fails, unless that says nothing about clients."""
     found = _failed_probes(s, master, address)
-    return [] if found and _is_open_only_to_clients(s, master) else found
+    return [] if found and (_may_be_closed(s, master, address) or _is_open_only_to_clients(s, master)) else found
+
+
+def _may_be_closed(s: Situation, master: Master, address: Address) -> bool:
+    """Whether nothing shows that the sentinels are meant to reach this port: a firewall may admit only the load
+    balancer. One relay that they have reached speaks for all, because the master may move to any server."""
+    observed = s.server(master, address)
+    if _configured_port(s, observed) or (observed.relay is not None and observed.relay.answer in _CAUSES):
+        return False
+    servers = s.observations.masters[master.name].servers.values()
+    return not any(one.relay is not None and one.relay.was_reached for one in servers)
 
 
 def _is_open_only_to_clients(s: Situation, master: Master) -> bool:
@@ -74,6 +88,12 @@ def is_unusable(s: Situation, master: Master, address: Address) -> bool:
     return len(reporters(s, master, address)) >= master.settings.quorum
 
 
+def is_reached(s: Situation, master: Master, address: Address) -> bool:
+    """Whether a server's relay passes the probes of a quorum."""
+    relay, peers = s.server(master, address).relay, s.peers_listing(master, address, lambda told: told.good_relays)
+    return (relay is not None and relay.answer is RelayAnswer.USABLE) + len(peers) >= master.settings.quorum
+
+
 def usable_at_ms(s: Situation, master: Master, address: Address) -> Millis:
     """From when on a replica's relay has been good for long enough to move the master there; NEVER_MS while it is not.
 
@@ -82,7 +102,7 @@ def usable_at_ms(s: Situation, master: Master, address: Address) -> Millis:
     relay = s.server(master, address).relay
     if relay is None or relay.answer is not RelayAnswer.USABLE or is_unusable(s, master, address):
         return NEVER_MS
-    if 1 + len(s.peers_listing(master, address, lambda told: told.good_relays)) < master.settings.quorum:
+    if not is_reached(s, master, address):
         return NEVER_MS  # a peer that is down, or has just started, reports no fault either
     return relay.since_ms + min(FAILING_MS << 2 * relay.relapses, LONGEST_TRIAL_MS)
 

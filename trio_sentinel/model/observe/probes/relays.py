@@ -50,6 +50,7 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
         relay.since_ms = relay.asked_at_ms
     has_lasted = relay.answer is not None and s.now_ms - relay.since_ms >= relays.FAILING_MS
     relay.is_failing = not relay.is_good and (was_failing or has_lasted)
+    relay.was_reached = relay.was_reached or relays.is_reached(s, s.state.masters[observed.master], observed.address)
     _count_relapses(s, observed, relay)
     period_ms = LEGACY_PERIOD_MS if relay.answer is RelayAnswer.OTHER else PERIOD_MS
     relay.due_ms = pace.aligned(s, observed.number, relay.asked_at_ms + period_ms, PERIOD_MS)
