@@ -222,9 +222,11 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
 
 def _is_restart_safer(standing: Standing, replica: Replica, saved: Saved) -> bool:
     """An append-only file lacks writes only after a power failure. So it is not worth waiting for a failover that is
-    paused, or that would lose more: the file may have grown while a link was silent, and a new master that accepts no
-    connections is soon replaced in turn. Unless paused, it still waits for a failover that the asked sentinel leads."""
-    has_missed_writes = replica.heard_at_s is not None and saved.written_at_s > replica.heard_at_s + SLACK_S
+    paused, or that would lose more: the file may have grown while a link was slow or silent, and a new master that
+    accepts no connections is soon replaced in turn. Unless paused, it still waits for a failover that the asked
+    sentinel leads."""
+    was_silent = replica.heard_at_s is not None and saved.written_at_s > replica.heard_at_s + SLACK_S
+    has_missed_writes = replica.lagging or was_silent
     would_lose = has_missed_writes or any(one.is_unconnectable for one in standing.replicas if one.is_eligible)
     return standing.paused or (would_lose and not standing.failing_over)
 
@@ -257,9 +259,9 @@ def master_has(info: Fields, saved: Saved) -> bool:
 
 
 def is_in_sync(standing: Standing, replica: Replica) -> bool:
-    """Whether a replica kept up with the master until that ended. A link to another server shows nothing: that one
+    """Whether a replica had its link to the master until that ended. A link to another server shows nothing: that one
     may be a replaced master."""
-    if replica.lagging or any(one.address == replica.follows for one in standing.replicas):
+    if any(one.address == replica.follows for one in standing.replicas):
         return False
     return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)
 

@@ -90,14 +90,15 @@ def test_a_switchover_goes_on_once_the_replica_accepts_a_connection() -> None:
     assert kit.hear(i.ConnectionTried(ServerLink(NAME, R2), True)).has(fx.PauseWriters)
 
 
-def chosen(kit: Given, *, ran_s: dict[Address, int], lag: dict[Address, int] | None = None) -> Address:
-    """Who takes over when the replicas have run for so long, and are so many bytes behind."""
+def chosen(kit: Given, *, ran_s: dict[Address, int], lag: dict[Address, int] | None = None, lag_ms: int = 0) -> Address:
+    """Who takes over when the replicas have run for so long, and have been so many bytes behind for `lag_ms`."""
     written = 10**9
-    kit.servers[MASTER].info = master_info(written_offset=written)
     for address, seconds in ran_s.items():
         offset = written - (lag or {}).get(address, 0)
         kit.servers[address].info = replica_info(uptime_ms=1000 * seconds, repl_offset=offset)
     kit.wait(11_000)
+    kit.info(MASTER, master_info(written_offset=written))
+    kit.wait(lag_ms)
     heard = order(kit, None)
     heard.events += kit.wait(400).events
     return heard.one(e.ReplicaSelected).address
@@ -111,6 +112,10 @@ def test_the_replica_that_was_started_last_takes_over(youngest: Address) -> None
 
 def test_a_replica_that_still_has_much_to_read_does_not_take_over() -> None:
     assert chosen(ready(), ran_s={R1: 900, R2: 40}, lag={R2: SOON_BYTES + 1}) == R1
+
+
+def test_a_replica_that_does_not_catch_up_does_not_take_over() -> None:
+    assert chosen(ready(), ran_s={R1: 900, R2: 40}, lag={R2: 5000}, lag_ms=11_000) == R1
 
 
 def test_a_replica_that_crashes_again_and_again_does_not_take_over() -> None:
