@@ -15,7 +15,7 @@ from tests.unit.model.given import (
     peer_address,
     replica_info,
 )
-from tests.unit.model.test_restarts import NEW, OLD, comes_back, replaced
+from tests.unit.model.test_restarts import NEW, comes_back, replaced
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
@@ -109,36 +109,11 @@ def test_a_replica_without_a_link_confirms_only_while_it_receives_a_snapshot(syn
     assert kit.hear(hello(MOCK)).has(e.MasterSwitched) is syncing
 
 
-@pytest.mark.parametrize(
-    "returns_with",
-    [
-        pytest.param({}, id="never demoted"),
-        pytest.param({"run_id": NEW, "replid": "newest"}, id="restarted empty"),
-        pytest.param({"run_id": NEW, "replid": "newest", "replid2": "old", "replid2_until": 900}, id="old dump"),
-        pytest.param(
-            {"run_id": NEW, "replid": "newest", "replid2": "new", "replid2_until": 1500, "backlog_from": 1499},
-            id="recent dump",
-        ),
-    ],
-)
-def test_a_former_master_that_was_not_promoted_confirms_nothing(returns_with) -> None:
+def test_a_former_master_is_confirmed_although_a_restart_has_erased_its_promotion() -> None:
+    """It looks like one that was never demoted. To refuse it would undo a real failback, and lose its writes."""
     kit = replaced()
     kit.hello(P1, epoch=6, config_epoch=5, master=R1)  # delays the demotion
-    comes_back(kit, **returns_with)
-    assert not kit.hear(hello(MASTER)).has(e.MasterSwitched)
-
-
-def test_a_link_to_the_former_master_confirms_nothing() -> None:
-    """It stays up for a minute after that master's host has lost power."""
-    kit = replaced()
-    kit.info(R2, replica_info(MASTER, run_id=kit.master.replicas[R2].run_id, replid="old"))
-    assert not kit.hear(hello(MASTER)).has(e.MasterSwitched)
-
-
-@pytest.mark.parametrize("run_id", [OLD, NEW])
-def test_a_former_master_that_was_promoted_again_is_confirmed(run_id) -> None:
-    kit = replaced()
-    comes_back(kit, run_id=run_id, replid="newest", replid2="new", replid2_until=1500, backlog_from=1)
+    comes_back(kit, run_id=NEW, replid="newest")
     assert kit.hear(hello(MASTER)).has(e.MasterSwitched)
 
 

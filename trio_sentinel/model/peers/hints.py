@@ -8,8 +8,6 @@ sentinels can do that for them.
 from __future__ import annotations
 
 from trio_sentinel.model.inputs import HelloHeard
-from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Proof, Role
@@ -36,9 +34,7 @@ def confirmed_address(s: Situation, master: Master, heard: HelloHeard) -> Addres
     for member in members:
         address = _reported_master(s, master, member)
         # The servers confirm a server, and not the hello's name for it: its owner can point that elsewhere later.
-        if address is None or not s.state.names_same_server(address, named):
-            continue
-        if not _is_superseded(s, master, address, witness=s.server(master, member.address)):
+        if address is not None and s.state.names_same_server(address, named):
             return address
     return None
 
@@ -52,22 +48,3 @@ def _reported_master(s: Situation, master: Master, member: Master | Replica) -> 
         return member.address
     # Without a link, ``master_host`` is only a setting, which outlives the master that it points to.
     return observed.replicates_from if observed.master_link_up or observed.syncing else None
-
-
-def _is_superseded(s: Situation, master: Master, address: Address, *, witness: ServerObservation) -> bool:
-    """Whether the server at `address` may have the master role without a promotion, while the current master answers.
-
-    A former master keeps that role until it is demoted, a restart can restore it, and replicas may still be linked to
-    it. Such a server succeeds the current master only if its data, which `witness` has, forks from that master's."""
-    known = next((one for one in master.replicas.values() if s.state.same_address(one.address, address)), None)
-    answers = master.role is Role.MASTER and not master.s_down and s.server(master).command.open
-    if known is None or not answers or (newest := master.ledger.newest) is None:
-        return False
-    observed = s.server(master, known.address)
-    has_restarted = observed.restarted_at_ms is not None
-    if not (known.was_master or has_restarted):
-        return False
-    if has_restarted and not (observed.data is not None and observed.data.is_promoted):
-        return True  # a start from a dump forks too
-    point = witness.point
-    return point is None or point.replid == newest or newest not in ancestry(s.lineage(master).forks, point)
