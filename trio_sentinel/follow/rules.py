@@ -46,12 +46,14 @@ class Answer:
     replicas: tuple[Address, ...] = ()
     withheld: str = ""
     """Why it does not report the replicas, or the master."""
+    hides_replicas: bool = False
+    """Whether it counts more replicas than it lists, as with ``replica-announced no``."""
     is_relayed: bool = False
     """Whether `address` has the port of a relay, while `replicas` have the servers' own ports."""
 
     def may_know(self, server: Address) -> bool:
         """Whether `server` is its master or one of its replicas, as far as this answer shows."""
-        if self.withheld or server == self.address:
+        if self.withheld or self.hides_replicas or server == self.address:
             return True
         return any(one.host == server.host for one in self.replicas) if self.is_relayed else server in self.replicas
 

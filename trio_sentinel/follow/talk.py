@@ -118,13 +118,15 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any) ->
         return Answer(run_id, None, peers=_peers(peers), withheld=master.text[:MAX_TEXT])
     if isinstance(master, ErrorText) or (named := master_address(address, master)) is None:
         return Answer(run_id, None)
+    listed = _replicas(replicas) or _read_replicas(master) if isinstance(replicas, list) else ()
     return Answer(
         sentinel_id=run_id,
         address=_usable(named),
         epoch=number(as_map(master), "config-epoch"),
         peers=_peers(peers),
-        replicas=_replicas(replicas) or _read_replicas(master) if isinstance(replicas, list) else (),
+        replicas=listed,
         withheld=replicas.text[:MAX_TEXT] if isinstance(replicas, ErrorText) else "",
+        hides_replicas=number(as_map(master), "num-slaves") > len(listed),
         is_relayed=READ_REPLICAS in as_map(master),
     )
 

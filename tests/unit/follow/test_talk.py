@@ -79,3 +79,11 @@ def test_on_the_discovery_port_a_replica_is_known_by_its_host() -> None:
     assert isinstance(heard, Answer)
     assert heard.may_know(Address("10.0.0.2", 7379))
     assert not heard.may_know(Address("10.0.0.9", 7379))
+
+
+@pytest.mark.parametrize(("count", "may_know"), [(0, False), (1, True)])
+def test_a_sentinel_may_know_a_replica_that_it_counts_but_does_not_list(count: int, may_know: bool) -> None:
+    master = resp.fields([("name", "orders"), ("num-slaves", count)], 3)
+    replies = resp.bulk("id1") + resp.array([]) + master + resp.bulks(["10.0.0.1", "6379"]) + resp.array([])
+    [heard] = talk_about("orders").feed(GREETED + replies)
+    assert heard.may_know(Address("10.0.0.2", 6379)) == may_know
