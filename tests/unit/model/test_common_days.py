@@ -203,3 +203,13 @@ def test_a_restarted_sentinel_does_not_take_a_silent_link_for_a_working_one(sile
     kit.find(R1)
     kit.wait(5000)
     assert bool(promoted(kit)) == is_early
+
+
+def test_a_silent_link_is_no_sign_of_lag_for_a_sentinel_that_started_after_the_failure() -> None:
+    kit = deployment()
+    kit.lose(MASTER)
+    kit.lose(R2)
+    reports(kit, R1, master_silent_ms=20_000)
+    kit.restart()
+    kit.wait(DOWN_AFTER_MS + 3000)
+    assert promoted(kit) == [R1]

@@ -161,7 +161,11 @@ def _has_fallen_behind(s: Situation, master: Master, replica: Replica) -> bool:
     observed, at_master = s.server(master, replica.address), s.server(master)
     if positions.is_in_sync(s, master, replica) or power_failures.is_all_lost(s, master):
         return False
-    if positions.is_recorded_out_of_sync(master, replica) or not master.ledger.has_reached(master.config_epoch):
+    if positions.is_recorded_out_of_sync(master, replica):
+        return True
+    if observed.master_link_up and at_master.wrote_at_ms is None:
+        return False  # its link may have fallen silent because the master failed, before this sentinel started
+    if not master.ledger.has_reached(master.config_epoch):
         return True
     if observed.stopped_at_ms is None:  # in an orderly shutdown, hosts stop one after the other
         return observed.master_link_down_ms != NEVER_SYNCED_MS or not power_failures.has_failed_with_us(at_master)
