@@ -12,7 +12,7 @@ from trio_sentinel.model.servers.data import positions, power_failures, waits
 from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Kind, Role
 from trio_sentinel.sim.days.side import Side
-from trio_sentinel.sim.days.verdict import Harm, judge_day
+from trio_sentinel.sim.days.verdict import LOSSES, Harm, judge_day, judge_seed
 from trio_sentinel.sim.fast import serve
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
@@ -235,3 +235,20 @@ def test_a_stopping_master_accepts_no_writes_that_only_it_would_have(has_bug, mo
     if has_bug:
         monkeypatch.setattr(serve, "has_only_copy", lambda _: False)
     assert (verdict_on(day_of(9970812, "available"), "available").lost_ms > 5000) is has_bug
+
+
+def known_bug(seed, set_up, reason):
+    return pytest.param(seed, set_up, marks=pytest.mark.xfail(reason=reason, strict=True, raises=AssertionError))
+
+
+@pytest.mark.parametrize(
+    ("seed", "set_up"),
+    [
+        known_bug(10049329, "default", "a replica that accepts no new connections replaces a restarted master"),
+        known_bug(10049418, "default", "a master is kept behind a forgetful firewall, and fails before it replicates"),
+        known_bug(10049232, "available", "a partitioned master that is stopped cleanly reports that it lost nothing"),
+    ],
+)
+def test_a_drawn_day_loses_no_more_than_with_stock_and_reports_the_truth(seed, set_up) -> None:
+    [verdict] = judge_seed([set_up], seed)
+    assert (verdict.repeated & LOSSES, verdict.broken) == (set(), None)
