@@ -95,3 +95,10 @@ def test_a_wrong_name_is_found() -> None:
     assert missing_code("`model/servers/data/ranking.py: disqualified` and `model/servers/data/ranking.py`") == []
     assert missing_code("`model/servers/data/ranking.py: nobody`") == ["model/servers/data/ranking.py: nobody"]
     assert missing_code("`model/rankings.py`") == ["model/rankings.py"]
+
+
+def test_each_alert_names_its_procedure() -> None:
+    _, *alerts = (ROOT / "docs/deploy/alerts.yaml").read_text().split("- alert: ")
+    for alert in alerts:
+        ((page, anchor),) = re.findall(r"runbook: (\S+)#(\S+)", alert)
+        assert anchor in anchors(ROOT / page), alert

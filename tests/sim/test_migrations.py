@@ -79,22 +79,6 @@ def test_a_finished_cutover_is_no_problem_even_if_a_replica_has_missed_its_end()
     assert not report(made).problems
 
 
-@pytest.mark.parametrize("has_own_writes", [False, True])
-def test_only_writes_that_the_source_never_had_are_reported_as_lost(has_own_writes: bool) -> None:
-    made = importing()
-    first = servers(made)[0]
-    made.partition([first.address])
-    made.wait_master(other_than=first.address)
-    if has_own_writes:
-        first.obey_replicaof(None)
-    for _ in range(500):
-        (first if has_own_writes else made.cluster.outsiders[OLD_SERVICE]).write()
-    made.heal()
-    made.advance(30)
-    told = {(one.loss.verdict, str(OLD_SERVICE) in one.loss.summary) for one in happened(made, e.DataLossAssessed)}
-    assert told == {("lost", False) if has_own_writes else ("unknown", True)}
-
-
 def test_a_drained_master_moves_only_after_the_import() -> None:
     made = importing()
     first = servers(made)[0]

@@ -1,7 +1,5 @@
 """The same switchover is requested at a second sentinel while the first one leads it."""
 
-import pytest
-
 from tests.sim.test_durable import cut, happened
 from trio_sentinel.model.events import FailoverStarted
 from trio_sentinel.model.inputs import SwitchoverAsked
@@ -9,7 +7,6 @@ from trio_sentinel.model.values import Origin
 from trio_sentinel.sim import Deployment
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the second sentinel starts an election of its own")
 def test_one_election_answers_both_requests() -> None:
     made, answers = Deployment(down_after=10, failover_timeout=60), []
     old, new, _ = made.servers

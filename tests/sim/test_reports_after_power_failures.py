@@ -250,7 +250,6 @@ def test_a_master_that_boots_late_after_a_clean_shutdown_raises_no_lasting_alarm
     assert {one.loss.suspected for one in happened(made, e.DataLossAssessed) if not one.loss.pending} == {False}
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the loss report does not use the proof of the choice")
 def test_a_restarted_replica_that_flushes_puts_no_confirmed_write_at_risk() -> None:
     made = with_files(flushes=True, down_after_s=5)
     power_off(made, 1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import re
+import shlex
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
@@ -13,16 +14,16 @@ import trio
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client.cluster import ask_address, require_master
+from trio_sentinel.cli.client.cluster import ask_address, look, require_master
 from trio_sentinel.cli.client.names import other_names
 from trio_sentinel.cli.client.overrides import NO_MAJORITY, error_reply, who
 from trio_sentinel.cli.client.repeats import promote_once
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens.page import safe
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
-from trio_sentinel.client.access import Access, Where
+from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import SERVER, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.reasons.reason import Code, because, noted
+from trio_sentinel.model.reasons.reason import Code, because, listed, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.switchover import SwitchoverReport
@@ -44,10 +45,34 @@ WAITING: Final = "{to} is not a known replica of {master}. Waiting up to {second
 
 async def promote(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """Send the command, and show the result; the exit status. Raises NoAnswer."""
-    report = await _send(given, wheres, login)
-    page_of = rescue_page if given.command.action.rescue else switchover_page
-    tell(given, report, lambda: page_of(report))
+    if given.command.action.rescue:
+        report = await _rescue(given, wheres, login)
+        tell(given, report, lambda: rescue_page(report, command=_confirmation(given)))
+    else:
+        report = await _send(given, wheres, login)
+        tell(given, report, lambda: switchover_page(report))
     return REFUSED if report.result in ("refused", "given-up") else DONE
+
+
+async def _rescue(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> SwitchoverReport:
+    """Send it to the sentinel that knows most: a rebuilt one may not know the server with the data. Raises NoAnswer."""
+    if len(wheres) == 1 and not given.fenced:
+        return await _send(given, wheres, login)
+    seen = await look(wheres, login, master=given.name)
+    best = parse_where(seen.diagnosed_at.get(given.name, seen.where))
+    if not given.fenced:
+        return await _send(given, [best, *(one for one in wheres if one != best)], login)
+    (master,) = (await look([best], login, master=given.name, others=False)).masters
+    answering = {seen.sentinel.id, *(one.id for one in seen.asked if one.answers)}
+    if alive := [one.address for one in master.sentinels if one.state == "down" and one.id in answering]:
+        reason = because(Code.NOT_FENCED, hosts=listed(alive))  # this host reaches both sides of a partition
+        return SwitchoverReport(master=given.name, result="refused", reasons=(reason,))
+    return await _send(given, [best], login)
+
+
+def _confirmation(given: argparse.Namespace) -> str:
+    """The command that executes a plan with ``--fenced``; empty for any other."""
+    return shlex.join([NAME, "rescue", given.name, "--fenced", *given.where]) if given.fenced else ""
 
 
 async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> SwitchoverReport:

@@ -342,16 +342,17 @@ class Sentinel:
         return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), target, valid["zone"])
 
     @checked
-    async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
-        """Promote the best replica even if none is eligible (``SENTINEL RESCUE``). This can lose data. Raises the same
-        errors as `switchover`."""
-        return await self._promote(commands.RESCUE, name=name, reason=reason)
+    async def rescue(self, name: str, *, reason: str = "", fenced: bool = False) -> SwitchoverReport:
+        """Promote the best replica even if none is eligible (``SENTINEL RESCUE``). This can lose data. `fenced` asserts
+        that the members which are down stay off, so no majority is needed. Raises the same errors as `switchover`."""
+        return await self._promote(commands.RESCUE, name=name, reason=reason, fenced=fenced)
 
     @checked
-    def plan_rescue(self, name: str) -> SwitchoverReport:
+    def plan_rescue(self, name: str, *, fenced: bool = False) -> SwitchoverReport:
         """A dry run of `rescue`, including what would be lost."""
         bridge = self._running.bridge
-        return plan_of_rescue(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
+        master = bridge.state.masters[name]
+        return plan_of_rescue(bridge.state, bridge.observations, master, bridge.now_ms(), fenced=fenced)
 
     @checked
     async def pause(self, name: str | None, seconds: Seconds, *, reason: str = "") -> OrderReport | None:

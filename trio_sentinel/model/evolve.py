@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from trio_sentinel.model import events as e
 from trio_sentinel.model.records.ledger import Entry, Ledger
 from trio_sentinel.model.records.loss import written_in
-from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.state import (
     AnnouncedHandover,
     Failover,
@@ -226,9 +225,7 @@ def _peer_evicted(state: SentinelState, event: e.PeerEvicted) -> None:
 
 
 def _peer_forgotten(state: SentinelState, event: e.PeerForgotten) -> None:
-    master = _master(state, event)
-    master.forgotten_peers[master.peers.pop(event.run_id).address] = Forget(master=master.name, sentinel=event.run_id)
-    master.forgotten_peers = {at: what for at, what in master.forgotten_peers.items() if what in state.standing}
+    del _master(state, event).peers[event.run_id]
 
 
 def _replica_forgotten(state: SentinelState, event: e.ReplicaForgotten) -> None:

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.records.ledger import Ledger
-from trio_sentinel.model.records.override_kinds import Forget, Known, What
+from trio_sentinel.model.records.override_kinds import Known, What
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.values import (
     Address,
@@ -52,6 +52,8 @@ class Switchover(Struct, frozen=True, kw_only=True):
     origin: Origin = Origin()
     rescue: bool = False
     """The master is dead, and the replica may not be promoted without this order. The others must agree."""
+    votes: int = 0
+    """How many votes it needs, if fewer than a failover."""
     force: bool = False
     """The operator accepts data loss through a difference between the servers, and a long pause for replication lag."""
     drained: str = ""
@@ -268,8 +270,6 @@ class Master(Struct, kw_only=True):
     ledger: Ledger = Ledger()
     replicas: dict[Address, Replica] = field(default_factory=dict)
     peers: dict[RunId, Peer] = field(default_factory=dict)
-    forgotten_peers: dict[Address, Forget] = field(default_factory=dict)
-    """Where the sentinels were that an operator has removed, since the override has only the ID. It is not saved."""
 
     def is_handing_over(self, now_ms: Millis) -> bool:
         """Whether a notice holds: its server is about to become a replica, and no successor is known yet."""
@@ -289,6 +289,8 @@ class Master(Struct, kw_only=True):
     @property
     def votes_needed(self) -> int:
         """How many votes make a leader: a majority of the voters and at least the quorum."""
+        if self.failover is not None and self.failover.order is not None and self.failover.order.votes:
+            return votes_needed(self.voters, self.failover.order.votes)
         return votes_needed(self.voters, self.settings.quorum)
 
     @property

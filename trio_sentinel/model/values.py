@@ -257,6 +257,8 @@ class Members(Struct, frozen=True):
     """Those of `servers` to which the sender could not open new connections, although they answered it."""
     used_relays: tuple[Address, ...] = ()
     """Those whose relays have told the sender that clients reach them from other hosts, and no sentinel does."""
+    proofs: tuple[tuple[str, Epoch], ...] = ()
+    """The last of `Lineage.proofs`."""
 
 
 class RelayAnswer(enum.Enum):

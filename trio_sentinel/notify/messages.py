@@ -19,7 +19,7 @@ URGENCY: Final[tuple[MessageLevel, ...]] = ("failure", "warning", "info")
 MAX_LINES: Final = 20
 LOSS_TITLES: Final[dict[str, tuple[MessageLevel, str]]] = {
     "lost": ("failure", "writes were lost"),
-    "possible": ("warning", "a few writes may have been lost"),
+    "possible": ("warning", "writes may have been lost"),
     "unknown": ("warning", "unknown data loss"),
     "at-risk": ("warning", "the last second of writes may have been lost"),
     "none": ("info", "no writes were lost"),
@@ -122,7 +122,8 @@ def told_down(name: str, since: datetime, report: MasterReport) -> Notice:
     lines = [f"Down since {_clock(since)}"]
     if (found := report.diagnosis) is not None:
         lines += [f"Cause: {found.cause.text}", f"Next step: {found.step}", found.command]
-        lines += [found.fallback, found.fallback_command, *(one.text for one in found.details)]
+        lines += [found.fallback, found.fallback_command, found.last_resort, found.last_resort_command]
+        lines += [one.text for one in found.details]
     return Notice(
         level="failure",
         title=f"{name}: the master {report.address} is down, and was not replaced",

@@ -20,8 +20,8 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
-from trio_sentinel.reports.rivals import left_behind
-from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed
+from trio_sentinel.reports.rivals import View, left_behind, with_rivals
+from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed, with_writable
 from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
 
 UNREACHABLE: Final = causes.codes(Code.TIMEOUT, Code.NETWORK, Code.NO_NAME)
@@ -76,6 +76,8 @@ class ClusterReport(StatusReport, frozen=True, kw_only=True):
     """Those with which the command has connected."""
     majority_at: dict[str, str] = field(default_factory=dict)
     """For each master for which the first one reaches no majority: a sentinel that does, if one has answered."""
+    diagnosed_at: dict[str, str] = field(default_factory=dict)
+    """For each master whose incident another sentinel knows best: that one. The next step is for it."""
 
 
 def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
@@ -89,9 +91,12 @@ def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
     said = [(report.sentinel.id, report.sentinel.problems), *((one.asked.id, one.asked.problems) for one in answers)]
     unable = {run_id for run_id, problems in said if not can_vote(problems)}
     masters = tuple(_with_votes(_with_opinions(report, master, by_id), unable) for master in masters)
+    masters = tuple(_rediagnosed(master, report.sentinel, asked) for master in masters)
+    masters = tuple(with_rivals(master, _views(report, master.name, answers)) for master in masters)
     return ClusterReport(
         sentinel=report.sentinel,
-        masters=tuple(_rediagnosed(master, report.sentinel, asked) for master in masters),
+        masters=tuple(map(with_writable, masters)),
+        diagnosed_at=dict(_diagnosed_at(report, answers)),
         strangers=report.strangers,
         standing_orders=report.standing_orders,
         asked=asked,
@@ -118,7 +123,8 @@ def _rediagnosed(master: MasterReport, first: OwnReport, asked: Sequence[AskedSe
         unable = (why for why in of_sentinels if not can_vote([why]))
         cause = next(chain(unable, (why for why in master.problems if why.code in causes.ROOTS)), None)
         found = found if cause is None else replace(causes.from_hint(cause), outage=True)
-    if is_alone(asked) and not (found is not None and found.minority):
+    has_lost_hosts = any(one.code == Code.HOSTS_LOST.code for one in master.problems)
+    if is_alone(asked) and not has_lost_hosts and not (found is not None and found.minority):
         is_down = master.state in ("sdown", "odown") or (found is not None and found.outage)
         found = outage.from_minority(because(Code.NOBODY_ELSE), [one.address for one in asked], outage=is_down)
         if all(one.reason is not None and one.reason.code == Code.NO_NAME.code for one in asked):
@@ -131,6 +137,24 @@ def _majority_at(report: StatusReport, answers: Sequence[Answer]) -> Iterator[tu
         others = [one.asked.address for one in answers if name in one.reports and one.reports[name].reaches_majority]
         if others:
             yield name, min(others)
+
+
+def _diagnosed_at(report: StatusReport, answers: Sequence[Answer]) -> Iterator[tuple[str, str]]:
+    for master in report.masters:
+        others = {one.asked.address: one.reports[master.name] for one in answers if master.name in one.reports}
+        best = best_informed({"": master, **others})
+        if best is not master and best.diagnosis is not None and best.diagnosis.is_incident:
+            yield master.name, next(address for address, one in others.items() if one is best)
+
+
+def _views(report: StatusReport, name: str, answers: Sequence[Answer]) -> list[View]:
+    own = [View(report.sentinel.id, report.sentinel.address, one) for one in report.masters if one.name == name]
+    others = (
+        View(one.asked.id, one.asked.address, one.reports[name])
+        for one in answers
+        if one.asked.id and name in one.reports
+    )
+    return [*{one.id: one for one in (*others, *own)}.values()]
 
 
 def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[Answer]) -> MasterReport:

@@ -8,7 +8,7 @@ are made from them. A new field needs a default, so that programs can read what 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Literal, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_b
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation
 from trio_sentinel.model.observations import reported_lag_bytes as lag_bytes
-from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason
 from trio_sentinel.model.servers import overwrites, relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
@@ -36,6 +36,7 @@ from trio_sentinel.reports.standing import OrderReport, orders_of
 
 MasterState: TypeAlias = Literal["ok", "sdown", "odown", "failover"]
 InstanceState: TypeAlias = Literal["ok", "down", "disconnected"]
+LATE_MS: Final = 500
 
 
 class RelayReport(Struct, frozen=True, kw_only=True):
@@ -171,6 +172,30 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """None without a relay, or without durable mode."""
     rescued: str | None = None
     """The present or coming master, if this sentinel has chosen it in a rescue."""
+    late: bool = False
+    """Whether it has left a PING of this sentinel unanswered for over half a second."""
+    writable: bool | None = None
+    """Whether clients can write. None if that is unknown, as in a minority or while the master is late to answer."""
+
+
+def has_working_master(master: MasterReport) -> bool:
+    """Whether the master answers, and nothing shows that it refuses writes."""
+    is_late = master.late or any(one.code in outage.WHY_DOWN - causes.LIMITS for one in master.problems)
+    is_published = master.state == "failover" and master.address == master.failover.successor
+    has_outage = master.diagnosis is not None and master.diagnosis.outage
+    return not has_outage and (is_published or (master.state == "ok" and not is_late))
+
+
+def with_writable(master: MasterReport) -> MasterReport:
+    """`master` with that conclusion from its state and its diagnosis."""
+    found, codes = master.diagnosis, {one.code for one in (*master.problems, *master.failover.reasons)}
+    if Code.SPLIT_BRAIN.code in codes:
+        return replace(master, writable=True)
+    if has_working_master(master):
+        return replace(master, writable=None if found is not None and found.minority else True)
+    is_down = master.state in ("sdown", "odown") or (found is not None and found.outage)
+    is_locked_out = any(one.code in LOGIN for one in master.failover.reasons)
+    return replace(master, writable=False if is_down and not is_locked_out else None)
 
 
 def is_importing(master: MasterReport) -> bool:
@@ -340,6 +365,7 @@ def report_of_master(
         replicas=replicas,
         sentinels=sentinels,
         down_ms=explain.down_ms(state, observations, master, now_ms),
+        late=now_ms - (s.server(master, master.current_address).silent_since_ms or now_ms) > LATE_MS,
         problems=outlook.problems,
         degraded=bool(outlook.problems)
         or any(one.state != "ok" or one.link == "down" or one.problems for one in replicas)
@@ -355,7 +381,7 @@ def report_of_master(
         empty=master.ledger.is_empty,
         relay=_relay(s, master, master.current_address),
     )
-    return diagnosed(report, outlook.incident)
+    return with_writable(diagnosed(report, outlook.incident))
 
 
 def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Sequence[Reason] = ()) -> MasterReport:

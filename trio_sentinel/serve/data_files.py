@@ -39,9 +39,14 @@ SIGNAL_FILE: Final = "force-master.signal"
 MAX_MANIFEST_BYTES: Final = 1024 * 1024
 
 
+def data_dir(conf: ServerConf) -> Path:
+    """The server's ``dir``."""
+    return Path(conf.dump).absolute().parent
+
+
 def path_of(conf: ServerConf, name: str) -> Path:
     """A file in the data directory."""
-    return Path(conf.dump).absolute().with_name(name)
+    return data_dir(conf) / name
 
 
 def exists(conf: ServerConf, name: str) -> bool:

@@ -6,6 +6,7 @@ A duty is an ``async def`` of an `OwnServer`. Each has its own task and connecti
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, TypeAlias
 
 import trio
@@ -14,7 +15,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
-from trio_sentinel.model.values import Level
+from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields
 from trio_sentinel.wire.marker import SERVE_NEEDS
@@ -76,6 +77,13 @@ class OwnServer:
         if self._warned.get(problem) != (cause := str(error) or repr(error)):
             self._warned[problem] = cause
             self.log(Level.WARNING, f"{problem}: {cause}")
+
+    async def info_of(self, other: Address) -> Fields:
+        """INFO of another server, with this one's credentials; empty if it does not answer."""
+        with suppress(NoAnswer):
+            async with open_connection(other, self._access, resp3=False, longest=FOUND_SERVER) as connection:
+                return await Session(connection, self._title_lock).info() or {}
+        return {}
 
     async def keep_connected(
         self,

@@ -299,20 +299,23 @@ class Sentinels:
                 break
         return problem
 
-    async def drain(self, server: Address) -> bool:
-        """Keep a server that is about to stop from being promoted. Returns whether that may be in effect."""
-        return await self.order("DRAIN", str(server), "REASON", STOPPING, within_s=self._sentinels.timeout_s) in (
-            "",
-            LATE,
-        )
+    async def drain(self, server: Address, reason: str = STOPPING) -> bool:
+        """Keep a server from being promoted. Returns whether that may be in effect."""
+        problem = await self.order("DRAIN", str(server), "REASON", reason, within_s=self._sentinels.timeout_s)
+        return problem in ("", LATE)
 
     async def drained_by_serve(self) -> list[Address]:
-        """The servers for which `drain` is active."""
+        """The servers that are drained because they are stopping."""
+        return [address for address, reason in (await self.drains()).items() if reason == STOPPING]
+
+    async def drains(self) -> dict[Address, str]:
+        """The reason for each drain of a single server."""
         for sentinel in tuple(self._places):
             if (answers := await self._ask(sentinel, ["SENTINEL", "ORDERS"])) is not None:
-                ours = (one for one in _overrides(answers[0]) if one.kind == "drain" and one.origin.reason == STOPPING)
-                return [*filter(None, (Address.read(one.order.removeprefix("drain "), 0) for one in ours))]
-        return []
+                drains = (one for one in _overrides(answers[0]) if one.kind == "drain")
+                found = ((Address.read(one.order.removeprefix("drain "), 0), one.origin.reason) for one in drains)
+                return {address: reason for address, reason in found if address is not None and address.port}
+        return {}
 
     async def named_by_all(self) -> set[Address]:
         """The master addresses that the reachable sentinels advertise."""

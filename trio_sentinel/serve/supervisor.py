@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from typing import Final
 
@@ -30,7 +30,9 @@ from trio_sentinel.serve.aof_tail import read_tail_in_time
 from trio_sentinel.serve.checkpoints import record_checkpoints
 from trio_sentinel.serve.control import Exit
 from trio_sentinel.serve.data_files import is_dump_stale, note_run_without_aof
+from trio_sentinel.serve.disk import DiskWatch, watch_latency
 from trio_sentinel.serve.flushing import watch_flushing, will_acknowledge_early
+from trio_sentinel.serve.leftovers import remove_leftovers
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -72,6 +74,7 @@ CORRECT_S: Final = 10.0
 REFUSED: Final = 1
 """The status of a server that cannot start."""
 AGAIN_S: Final = 0.2
+ROOMLESS_EXIT_S: Final = 5.0
 
 
 @frozen(kw_only=True)
@@ -106,6 +109,7 @@ class Supervisor:
         self._preparing = trio.CancelScope()
         self._not_restored: NotRestored | None = None
         self._guard = OverwriteGuard(plan.conf, plan.servers, log, self._is_rescued)
+        self._disk = DiskWatch(self._open_sentinels, plan.conf, log)
         self._stdin: bytes | None = None
         """The server's configuration from standard input, if a trial load has consumed that."""
 
@@ -134,6 +138,9 @@ class Supervisor:
         async with opening as sentinels:
             try:
                 with self._preparing:
+                    await remove_leftovers(plan.conf, self._log)
+                    if plan.conf.appendonly:
+                        await self._disk.wait_usable()
                     self._not_restored = await self._restore(sentinels)
                     master = await self._prepare(sentinels)
                     options = await options_for_loading(plan.words, plan.conf, self._log)
@@ -159,6 +166,8 @@ class Supervisor:
             own = OwnServer(plan.conf, replace(plan.servers, timeout_s=OWN_SERVER_S), self._log, int(time.time()))
             for duty in self._duties(configured.conf):
                 nursery.start_soon(duty, own)
+            if configured.conf.appendonly and plan.conf.here.port:
+                nursery.start_soon(self._watch_disk, own, server)
             async with move_on_when(wait_any, server.wait, self._stop.wait):
                 await self._after_start(sentinels, master, nursery)
         await wait_any(server.wait, self._stop.wait)
@@ -169,7 +178,7 @@ class Supervisor:
         where = f". See its log, {plan.conf.logfile}" if plan.conf.logfile else ""
         self._log(Level.WARNING, f"The server exited with {ended_with(code)}{where}")
         async with move_on_when(self._stop.wait):
-            await self._see_to_replacement()
+            await (self._disk.wait_usable() if self._disk.needed_bytes else self._see_to_replacement())
         return status_of(code)
 
     def _duties(self, conf: ServerConf) -> list[Duty]:
@@ -178,10 +187,23 @@ class Supervisor:
             withdraw_restore_note: self._not_restored is not None,
             report_positions: conf.appendonly,
             watch_flushing: conf.appendonly,
+            watch_latency: conf.flushes,
             self._guard.run: self._guard.is_needed,
             record_checkpoints: conf.appendonly and self._plan.salvage is not None,
         }
         return [duty for duty, is_needed in duties.items() if is_needed and conf.here.port]
+
+    async def _watch_disk(self, own: OwnServer, server: trio.Process) -> None:
+        """Stop a replica that has no room for a snapshot, because each attempt makes the master fork."""
+        await self._disk.watch(own)
+        self._log(Level.WARNING, "The data disk has no room for the master's snapshot. Stopping the server")
+        server.terminate()
+        await trio.sleep(ROOMLESS_EXIT_S)
+        server.kill()  # it refuses to exit if it cannot save
+
+    def _open_sentinels(self) -> AbstractAsyncContextManager[Sentinels]:
+        plan = self._plan
+        return open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here)
 
     async def _restore(self, sentinels: Sentinels) -> NotRestored | None:
         conf, log = self._plan.conf, self._log
@@ -314,7 +336,7 @@ class Supervisor:
     async def _shut_down(self, server: trio.Process) -> int:
         """Stop the server without losing a write. Returns its exit code."""
         plan = self._plan
-        async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
+        async with self._open_sentinels() as sentinels:
             shutdown = Shutdown(sentinels, plan.conf, self._log)
             async with move_on_when(wait_any, server.wait, self._hurry.wait):
                 with trio.move_on_after(plan.handover_timeout_s) as scope:
@@ -337,7 +359,7 @@ class Supervisor:
         """Tell the sentinels that the server is dead, if it was the master."""
         plan = self._plan
         with trio.move_on_after(REPLACED_S):
-            async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
+            async with self._open_sentinels() as sentinels:
                 await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
 
 

@@ -133,9 +133,9 @@ class LossCounts:
         self._counted: dict[str, int] = {}
 
     def add(self, loss: DataLoss) -> None:
-        """Bytes count once, however many servers lost them."""
+        """Bytes count once, however many servers lost them, and whether or not a salvage has found writes in them."""
         self.reports[loss.verdict] += 1
-        if loss.verdict == "lost":
+        if loss.verdict in ("lost", "possible"):
             before = self._counted.pop(loss.replid, 0)
             self._counted[loss.replid] = most = max(before, loss.bytes or 0)
             self.bytes += most - before

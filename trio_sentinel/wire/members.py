@@ -17,6 +17,7 @@ from trio_sentinel.wire.resp import decode, encode
 _MESSAGE: Final = b"durable-members,,,,,,,,,"
 MAX_MESSAGE: Final = 65_536
 _Server = Annotated[str, msgspec.Meta(pattern=r"\A[!-~]{3,270}\Z")]
+_ReplicationId = Annotated[str, msgspec.Meta(max_length=64)]
 
 
 class _Message(msgspec.Struct, omit_defaults=True):
@@ -29,19 +30,20 @@ class _Message(msgspec.Struct, omit_defaults=True):
     answering: list[_Server] = []
     bad_relays: list[_Server] = []
     good_relays: list[_Server] = []
-    newest_replid: Annotated[str, msgspec.Meta(max_length=64)] | None = None
+    newest_replid: _ReplicationId | None = None
     votes: tuple[int, tuple[RunId, ...]] | None = None
     leader_epoch: int = 0
     voters: int = 0
     unconnectable: list[_Server] = []
     used_relays: list[_Server] = []
+    proofs: Annotated[tuple[tuple[_ReplicationId, int], ...], msgspec.Meta(max_length=64)] = ()
 
 
 _LISTS: Final = (
     *("servers", "superseded", "returning", "answering"),
     *("bad_relays", "good_relays", "used_relays", "unconnectable"),
 )
-_PLAIN: Final = ("newest_replid", "votes", "leader_epoch", "voters")
+_PLAIN: Final = ("newest_replid", "votes", "leader_epoch", "voters", "proofs")
 
 
 def message(members: Members) -> bytes:

@@ -72,7 +72,7 @@ def _checked(value: Any) -> StandingOrder | None:
         return None
     times = (order.given_at_ms, order.until_ms)
     origin = order.origin
-    texts = (str(order.what), origin.user, origin.name, origin.address, origin.reason)
+    texts = (str(order.what), str(order.place), origin.user, origin.name, origin.address, origin.reason)
     well = all(0 <= time <= _MOST_MS for time in times) and 0 <= order.length_ms <= MAX_LENGTH_MS
     well = well and not any(map(_CONTROL.search, texts))
     return order if well and run_id(order.by.encode("utf-8", "replace")) is not None and fits(order) else None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -29,8 +30,10 @@ from tests.lab.harness.waiting import NotYet, Wrong, check, wait_until
 from tests.lab.search import commands, oracle, schedule
 from tests.lab.search.clients import TIMEOUT_S, Clients
 from tests.lab.search.deployment import Deployment
+from tests.lab.search.emergencies import EMERGENCIES
 from tests.lab.search.files import read_files
-from tests.lab.search.hardware import Hardware
+from tests.lab.search.hardware import Damage, Hardware
+from tests.lab.search.on_call import Operator
 from tests.lab.search.oracle import Dataset, Evidence, Finding, Write
 from tests.lab.search.schedule import Round, Step
 from tests.lab.search.steps import STEPS, Context
@@ -60,6 +63,9 @@ class Player:
         self.earlier_writes: list[Write] = []
         self.earlier_reports: list[dict[str, Any]] = []
         self.follow_ups: list[Callable[[], object]] = []
+        self.damage = Damage(hardware)
+        self.survivors: list[Dataset] = []
+        """What the running servers had when the operator accepted a loss in this round."""
         self.promise = self.promise_before = "flushed"
         self.status_ok_at_s: float | None = None
         self.status_asked_at_s = 0.0
@@ -91,6 +97,7 @@ class Player:
         self.outcome.totals["rounds"] += 1
         self.hardware.begin_round()
         self.harmed.clear()
+        self.survivors.clear()
         self._set_load(one.load)
         began_at_s = time.monotonic()
         with ThreadPoolExecutor(max(1, len(one.steps))) as pool:
@@ -102,6 +109,8 @@ class Player:
         for task in tasks:
             task.result()
         self.outcome.totals["rounds with a minority away for long"] += was_judged
+        if not self._call_operator():
+            return False
         try:
             data = self._recover()
         except Wrong as wrong:
@@ -112,6 +121,23 @@ class Player:
             gaps = (b - a for a, b in pairwise([began_at_s, *sorted(write.replied_at_s for write in kept)]))
             self.outcome.outages_s.append(sum(gap for gap in gaps if gap > STALL_S))
         return True
+
+    def _call_operator(self) -> bool:
+        """Returns whether all damage is repaired."""
+        operator = Operator(self.site, self.damage, self.timeline, self._before_rescue)
+        try:
+            operator.work()
+        except Wrong as wrong:
+            self._find(Finding("dead-end", str(wrong)))
+        self._find(*(Finding("refused", f"status has offered {one}") for one in operator.refusals))
+        return not (self.damage.lost or self.damage.repairs)
+
+    def _before_rescue(self, advice: str) -> None:
+        if not re.search(r"lose|lost|loss", advice):
+            self._find(Finding("unannounced", f"this advice does not mention a loss: {advice}"))
+        for host in filter(self.hardware.is_on, self.site.hosts):
+            with suppress(OSError, NotYet):
+                self.survivors.append(self._dataset(host))
 
     def _aim(self, step: Step) -> list[Host]:
         """Wait for its moment, and return its hosts."""
@@ -126,11 +152,13 @@ class Player:
         seconds = dict(zip(hosts, step.seconds, strict=True))
         self.timeline.note(f"{step.kind} begins: {seconds}")
         self.outcome.steps[step.kind] += 1
-        context = Context(self.site, self.hardware, self.timeline, Random(step.seed), seconds, self.follow_ups)
+        context = Context(
+            self.site, self.hardware, self.timeline, Random(step.seed), seconds, self.follow_ups, self.damage
+        )
         self.harmed.update(() if step.kind in HARMLESS else hosts)
         self.changed_at_s = time.monotonic()
         self.active.append(step)
-        took_effect = STEPS[step.kind](context)
+        took_effect = (STEPS | EMERGENCIES)[step.kind](context)
         self.changed_at_s = time.monotonic()
         self.active.remove(step)
         self.outcome.effective_steps[step.kind] += took_effect
@@ -229,7 +257,7 @@ class Player:
         self.timeline.note(f"{len(lost)} of {len(writes)} writes are lost; the new reports are {seen.reports}")
         for write in lost[:1] + lost[1:][-1:]:
             self.timeline.note(f"lost {time.monotonic() - write.replied_at_s:.2f} s ago: {write}")
-        self._find(*oracle.judge(seen))
+        self._find(*oracle.judge(seen), *oracle.judge_survivors(self.survivors, lost))
         if self.day.setup == "durable" and not is_guaranteed and any(one.is_confirmed for one in lost):
             self._excuse("confirmed writes are lost outside the guarantee")
         self._excuse(*oracle.excuses(seen))
@@ -242,6 +270,7 @@ class Player:
                 "confirmed writes lost": sum(one.is_confirmed for one in gone),
                 "rounds that lost confirmed writes": int(any(one.is_confirmed for one in gone)),
                 "rounds under the durable guarantee": int(is_guaranteed and self.outcome.totals["rounds"] > 0),
+                "of those, with a report that doubts confirmed writes": int(is_guaranteed and oracle.has_doubts(seen)),
                 "rounds with two writable masters": int(oracle.has_split_brain(writes, lost)),
             }
         )

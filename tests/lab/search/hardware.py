@@ -8,7 +8,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from random import Random
 
 from tests.lab.harness.disks import SlowFsync, Volume
@@ -123,3 +123,24 @@ class Hardware:
     def _start(self, host: Host, kind: str) -> None:
         if self.is_on(host) and not self._stops[host, kind]:
             host.services[kind].start()
+
+
+class Damage:
+    """What stays broken until an operator acts."""
+
+    def __init__(self, hardware: Hardware) -> None:
+        self._hardware = hardware
+        self.lost: set[Host] = set()
+        """These are off, and their disks are gone."""
+        self.repairs: dict[tuple[str, Host], ExitStack] = {}
+        """Closing one does that kind of repair."""
+
+    def rebuild(self, host: Host) -> None:
+        self.lost.remove(host)
+        self._hardware.replace_disks(host, ["server", "sentinel"])
+        self._hardware.power_on(host)
+
+    def __str__(self) -> str:
+        return ", ".join(
+            [*(f"the lost host {one}" for one in self.lost), *(f"the {a} of {b}" for a, b in self.repairs)]
+        )

@@ -131,6 +131,18 @@ def judge(seen: Evidence) -> Iterator[Finding]:
             yield Finding("repeated", f"the writes {twice[:5]} were applied more than once")
 
 
+def judge_survivors(survivors: Sequence[Dataset], lost: Sequence[Write]) -> Iterator[Finding]:
+    """A rescue gives up what only the lost hosts had, and no confirmed write of a server that was running."""
+    confirmed = [one for one in lost if one.is_confirmed]
+    if had := [one for one in confirmed if not all(missing([one], data) for data in survivors)]:
+        yield Finding("lost", f"{_listed(had)} were confirmed, and a running server had them before the rescue")
+
+
+def has_doubts(seen: Evidence) -> bool:
+    """Whether a report says that confirmed writes may be affected."""
+    return any(one["verdict"] != "none" and one["confirmed"] != "kept" for one in seen.reports)
+
+
 def excuses(seen: Evidence) -> Iterator[str]:
     """What `judge` would have found without its exceptions for stale reads and for the last second."""
     if seen.stale_reads and not seen.is_guaranteed:

@@ -48,6 +48,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--setup", nargs="+", choices=SETUPS, help="play each day in these; the last two are measured, not judged")
     add("--server", choices=SERVERS, help="default: drawn for each day")
     add("--hosts", type=int, choices=(3, 5), help="default: drawn for each day")
+    only = parser.add_mutually_exclusive_group().add_argument
+    only("--only", nargs="+", choices=schedule.KINDS, metavar="STEP", help="one step of these kinds in each round")
+    about = "one in each round, with an operator who follows status"
+    only("--emergencies", dest="only", action="store_const", const=[*schedule.EMERGENCIES], help=about)
     add("--replay", nargs="+", type=_schedule, metavar="FILE", help="play these schedules instead of new days")
     add("--commit", help="run the product of this commit (default: the working tree)")
     add("--logs", type=Path, default=REPOSITORY / "build/search", help="default: build/search")
@@ -121,6 +125,7 @@ def _days(options: argparse.Namespace) -> Iterator[Day]:
         seeds = itertools.islice(itertools.count(options.seed), options.days)
         in_time = itertools.takewhile(lambda _: options.days or time.monotonic() < end_s, seeds)
         days = (schedule.draw(seed, options.rounds, hosts=options.hosts) for seed in in_time)
+        days = (schedule.with_only(day, options.only) if options.only else day for day in days)
     for day in days:
         setups = options.setup or [day.setup]
         has_checks = not {"stock", "drop-in"} & {*setups}  # which HAProxy needs from the sentinels

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from random import Random
 from typing import Annotated, Literal, get_args
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 Setup = Literal["durable", "available", "drop-in", "stock"]
 """The last two run the same servers without ``serve``, for comparison."""
@@ -40,6 +42,18 @@ OPERATIONS = {
     "maxmemory": 1,
 }
 """The weight of each kind of step. ``steps.py`` has a function for each."""
+EMERGENCIES = {
+    "most-hosts-lost": 8,
+    "one-lost-host-returns-empty": 3,
+    "most-hosts-stay-off": 1,
+    "lasting-partition": 1,
+    "services-stay-stopped": 1,
+    "disks-stay-full": 1,
+    "master-lost-in-pause": 1,
+    "master-lost-without-candidate": 1,
+}
+"""These last until an operator acts (``emergencies.py``). They are drawn only on request, one in each round."""
+KINDS = FAULTS | OPERATIONS | EMERGENCIES
 ABSENCES = ("power-failure", "replace-disks", "partition", "freeze")
 """The faults that take a host or a process away for as long as they last."""
 LASTING_S = (65, 120)
@@ -107,8 +121,8 @@ def load(path: Path) -> Day:
     if not day.rounds:
         raise ValueError("`rounds` is empty")
     for step in (step for one in day.rounds for step in one.steps):
-        if step.kind not in FAULTS | OPERATIONS:
-            raise ValueError(f"unknown kind {step.kind!r}; choose from {', '.join(FAULTS | OPERATIONS)}")
+        if step.kind not in KINDS:
+            raise ValueError(f"unknown kind {step.kind!r}; choose from {', '.join(KINDS)}")
         if not 0 < len(step.hosts) == len(step.seconds):
             raise ValueError(f"a step {step.kind!r} needs hosts, and a number of seconds for each")
         if len({*step.hosts}) < len(step.hosts) or max(step.hosts) >= count:
@@ -133,6 +147,13 @@ def draw(seed: int, rounds: int, *, hosts: int | None = None) -> Day:
         haproxy=rng.random() < 0.2,
         rounds=[*(_round(rng, weights, count) for _ in range(rounds - 1)), Round(load="busy", steps=[last])],
     )
+
+
+def with_only(day: Day, kinds: Sequence[str]) -> Day:
+    """The same deployment and number of rounds, each with one step of these kinds."""
+    rng, weights = Random(f"only {day.seed}"), [KINDS[kind] for kind in kinds]
+    steps = [_step(rng, kind, len(day.fsync_ms)) for kind in rng.choices(kinds, weights, k=len(day.rounds))]
+    return replace(day, rounds=[Round(load="busy", steps=[replace(step, delay_s=2)]) for step in steps])
 
 
 def _round(rng: Random, weights: dict[str, float], count: int) -> Round:

@@ -16,7 +16,7 @@ from attrs import frozen
 from tests.lab.harness.generated import NAME, RELAY_PORT, Generated, Host
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, dropping
 from tests.lab.harness.waiting import NotYet
-from tests.lab.search.hardware import Hardware
+from tests.lab.search.hardware import Damage, Hardware
 from tests.lab.search.timeline import Timeline
 
 
@@ -32,6 +32,7 @@ class Context:
     """Its hosts, and how long it lasts on each."""
     follow_ups: list[Callable[[], object]]
     """What the operator does once all hosts are back. Each is repeated until it returns something true."""
+    damage: Damage
 
     @property
     def first(self) -> Host:
@@ -61,14 +62,14 @@ class Context:
 
 def power_failure(c: Context) -> bool:
     was_on = any(map(c.hardware.is_on, c.seconds))
-    _cut_power(c)
+    cut_power(c)
     _boot_later(c)
     return was_on
 
 
 def replace_disks(c: Context) -> bool:
     """A power failure that destroys disks, usually those of one host. They are replaced by empty ones."""
-    _cut_power(c)
+    cut_power(c)
     replaced = []
     for host in c.rng.sample([*c.seconds], c.rng.choice((1, c.rng.randint(1, len(c.seconds))))):
         kinds = c.rng.choice((["server", "sentinel"],) * 4 + (["server"], ["sentinel"]))
@@ -78,7 +79,7 @@ def replace_disks(c: Context) -> bool:
     return bool(replaced)
 
 
-def _cut_power(c: Context) -> None:
+def cut_power(c: Context) -> None:
     """Often the hosts' disks or their links to the others fail a moment earlier, so that more is in flight."""
     c.hardware.has_lost_power = True
     with ExitStack() as stack:
@@ -86,7 +87,7 @@ def _cut_power(c: Context) -> None:
             for host in c.seconds:
                 stack.enter_context(c.hardware.slow(host, 1000))
         elif first == "links":
-            stack.enter_context(dropping([f"ip saddr {_addresses(*c.seconds)} ip daddr {_addresses(*c.site.hosts)}"]))
+            stack.enter_context(dropping([f"ip saddr {addresses(*c.seconds)} ip daddr {addresses(*c.site.hosts)}"]))
         if first is not None:
             c.timeline.note(f"the {first} fail first")
             time.sleep(c.rng.uniform(0.05, 0.5))
@@ -109,14 +110,14 @@ def _boot_later(c: Context) -> None:
 def partition(c: Context) -> bool:
     """Its hosts from the others, or else all from each other. The clients reach every host."""
     others = [host for host in c.site.hosts if host not in c.seconds] or c.site.hosts
-    here, there = _addresses(*c.seconds), _addresses(*others)
+    here, there = addresses(*c.seconds), addresses(*others)
     return _drop(c, f"ip saddr {here} ip daddr {there}", f"ip saddr {there} ip daddr {here}")
 
 
 def drop_packets(c: Context) -> bool:
     """Some of those between hosts: in one direction, on one link, to one port, of new connections, or by chance."""
     others = c.site.others(c.first)
-    ends = [_addresses(*c.seconds), _addresses(*c.rng.choice((others, [c.rng.choice(others)])))]
+    ends = [addresses(*c.seconds), addresses(*c.rng.choice((others, [c.rng.choice(others)])))]
     ports = (f"tcp dport {port}" for port in (SERVER_PORT, SENTINEL_PORT, RELAY_PORT))
     which = c.rng.choice(("", "", *ports, "tcp flags == syn", "numgen random mod 10 < 3"))
     return _drop(c, "ip saddr {} ip daddr {} {}".format(*c.rng.sample(ends, 2), which))
@@ -129,7 +130,7 @@ def _drop(c: Context, *matches: str) -> bool:
     return any(map(c.hardware.is_on, c.seconds))
 
 
-def _addresses(*hosts: Host) -> str:
+def addresses(*hosts: Host) -> str:
     return f"{{ {', '.join(host.address for host in hosts)} }}"
 
 

@@ -10,7 +10,7 @@ from statistics import mean, median
 from msgspec import Struct, field
 
 from tests.lab.search.oracle import Finding
-from tests.lab.search.schedule import FAULTS, OPERATIONS, SETUPS, Day
+from tests.lab.search.schedule import EMERGENCIES, FAULTS, KINDS, SETUPS, Day
 from tests.lab.search.timeline import EFFECTS
 from tests.tools.figures.pages import table
 
@@ -23,6 +23,7 @@ TOTALS = (
     "reads that saw the last confirmed write",
     "rounds that lost confirmed writes",
     "rounds under the durable guarantee",
+    "of those, with a report that doubts confirmed writes",
     "rounds with a minority away for long",
     "rounds with two writable masters",
     "rounds without recovery",
@@ -54,7 +55,7 @@ def summarise(outcomes: Sequence[Outcome]) -> str:
     effects = _sum([dict.fromkeys(EFFECTS, 0), *(one.effects for one in outcomes)])
     events, commands = _sum(one.events for one in outcomes), _sum(one.commands for one in outcomes)
     days = Counter(name for one in outcomes for name in (one.day.server, f"{len(one.day.fsync_ms)} hosts"))
-    rows = [(kind, steps[kind], effective[kind]) for kind in FAULTS | OPERATIONS]
+    rows = [(kind, steps[kind], effective[kind]) for kind in KINDS if kind not in EMERGENCIES or steps[kind]]
     rows.append(("all faults", sum(steps[kind] for kind in FAULTS), sum(effective[kind] for kind in FAULTS)))
     unused = sorted(name for name, count in commands.items() if not count)
     excuses = Counter(re.split(r":| \(", excuse)[0] for one in outcomes for excuse in one.excuses)

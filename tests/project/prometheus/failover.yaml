@@ -31,6 +31,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#why-did-it-fail-over-unexpectedly
               summary: m had a failover in the last ten minutes
               description: "`trio-sentinel history m` shows why and how long it took."
       - {alertname: MasterDown, eval_time: 5m, exp_alerts: []}
@@ -64,6 +65,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#why-did-it-not-fail-over
               summary: m is down, and no replica has replaced it
               description: "`trio-sentinel explain m` shows why there is no failover."
       - alertname: FailoverNotPossible
@@ -71,6 +73,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#why-did-it-not-fail-over
               summary: If m fails now, the sentinels cannot replace it
               description: "`trio-sentinel explain m` shows what blocks a failover."
       - alertname: FailoverGivenUp
@@ -78,6 +81,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#why-did-it-not-fail-over
               summary: A failover of m was aborted
               description: "`trio-sentinel history m` shows why."
       - alertname: SentinelMissing
@@ -85,6 +89,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m}
             exp_annotations:
+              runbook: docs/maintenance.md#replacing-a-host
               summary: 2 of the sentinels of m are not responding
 
   - name: after one minute an old master is resynchronised, and loses writes
@@ -99,6 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/loss-reports.md#recovering-lost-writes
               summary: A server of m lost writes in the last hour
               description: "`trio-sentinel history m` shows how much, and when it was written."
 
@@ -113,7 +119,9 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, file: c.pem}
-            exp_annotations: {summary: c.pem at a expires in 4m 0s}
+            exp_annotations:
+              runbook: docs/rotation.md#renewing-certificates
+              summary: c.pem at a expires in 4m 0s
 
   - name: a replica with a small maxmemory is reported, and one without appendonly is not
     interval: 1m
@@ -128,6 +136,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m, replica_address: "r:1", code: low-maxmemory}
             exp_annotations:
+              runbook: docs/preflight.md#what-a-switchover-checks
               summary: "r:1 cannot safely replace m: low-maxmemory"
               description: "`trio-sentinel explain m` shows how it differs from the master."
 
@@ -148,6 +157,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m, code: maxmemory}
             exp_annotations:
+              runbook: docs/troubleshooting.md#client-errors-readonly-noreplicas-noauth
               summary: "m is up, but refuses writes or connections: maxmemory"
               description: "`trio-sentinel status m` shows the next step."
       - {alertname: WritesNotReplicated, eval_time: 2m, exp_alerts: []}
@@ -163,6 +173,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#a-server-has-other-data-than-the-master
               summary: A server of m has data that the master lacks, and is kept detached
               description: "`trio-sentinel status m` shows how to keep either."
 
@@ -179,6 +190,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/troubleshooting.md#a-replica-lags-or-keeps-resynchronising
               summary: No replica receives the writes of m
               description: "`trio-sentinel status m` shows the cause."
       - {alertname: ReplicationOrDnsFailing, eval_time: 2m, exp_alerts: []}
@@ -187,6 +199,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m, address: "r:1", code: link-silent}
             exp_annotations:
+              runbook: docs/troubleshooting.md#a-replica-lags-or-keeps-resynchronising
               summary: "r:1 of m has a problem: link-silent"
               description: "`trio-sentinel explain m` shows how to fix it."
       - {alertname: MasterRefusesClients, eval_time: 6m, exp_alerts: []}
@@ -207,6 +220,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
+              runbook: docs/relay.md#what-clients-see
               summary: Clients cannot use the relay of m, and no replica has taken over
               description: "`trio-sentinel status m` shows the next step."
       - alertname: DurableModeAtRisk
@@ -214,5 +228,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m, address: "r:1", code: relay-unusable}
             exp_annotations:
+              runbook: docs/reasons.md#reasons
               summary: "r:1 of m (W = 2): relay-unusable"
               description: "`trio-sentinel explain m` shows how to fix it."

@@ -217,7 +217,7 @@ def test_the_terminal_and_http_tell_the_same(lab: Lab) -> None:
         command = [*sentinel.argv[:-1], *words, f"{LOOPBACK}:{sentinel.port}", "--json"]
         done = subprocess.run(command, capture_output=True, check=False, cwd=EXAMPLE.parents[2])
         told = json.loads(done.stdout)
-        del told["asked"], told["where"], told["client_certificates"], told["majority_at"]
+        del told["asked"], told["where"], told["client_certificates"], told["majority_at"], told["diagnosed_at"]
         with urllib.request.urlopen(f"http://{LOOPBACK}:{http_port}/api/v1/{path}") as answer:
             return bool(json.load(answer) == told)
 

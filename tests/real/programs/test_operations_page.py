@@ -126,7 +126,7 @@ class Deployment:
 
         def well(told: str) -> bool:
             usable = re.findall(r"replica +up .* yes", told)
-            return " ok\n" in told.partition("\n")[0] + "\n" and len(usable) == replicas and told.count("the same") == 3
+            return " ok," in told.partition("\n")[0] and len(usable) == replicas and told.count("the same") == 3
 
         return self.wait("all is well", "trio-sentinel status", well, **more)
 

@@ -15,8 +15,6 @@ from trio_sentinel.sim.fast.replication import Start
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
 
-WRONGLY_LOST = 31
-
 
 def lacks(new: Dataset, old: Dataset) -> bool:
     """Whether `new` lacks a write of `old`."""
@@ -55,13 +53,5 @@ def compare(monkeypatch: pytest.MonkeyPatch, seeds: Iterable[int]) -> Counter[st
 @pytest.mark.slow
 @pytest.mark.long
 def test_exact_reports_agree_with_the_ground_truth(monkeypatch: pytest.MonkeyPatch) -> None:
-    compared = compare(monkeypatch, (seed for seed in (*range(1, 41), 78) if seed != WRONGLY_LOST))
-    assert compared["lost"] and compared["none"]
-
-
-@pytest.mark.long
-@pytest.mark.xfail(
-    reason="without a salvage, the counters of INFO suggest a write that was not lost", raises=AssertionError
-)
-def test_a_tail_without_writes_is_not_reported_as_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    compare(monkeypatch, [WRONGLY_LOST])
+    compared = compare(monkeypatch, (*range(1, 41), 78))
+    assert compared["lost"] + compared["possible"] and compared["none"]

@@ -281,7 +281,7 @@ def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -
     cluster.world.run_for(3000)
     assert stale.master is None
     (loss,) = merged_history(cluster).data_losses
-    assert (loss.server, loss.verdict) == (str(master.address), "unknown" if leader_restarts else "lost")
+    assert (loss.server, loss.verdict) == (str(master.address), "unknown")
     assert loss.confirmed == "unknown" and loss.summary.startswith("writes lost: ")
 
 

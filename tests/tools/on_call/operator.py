@@ -150,6 +150,10 @@ class Operator:
                 self._read(sentinel, merged=True)
             case ["trio-sentinel", "rescue", name]:
                 sentinel.ask(lambda n: i.SwitchoverAsked(n, name, None, 10_000, orders.OPERATOR, rescue=True))
+            case ["trio-sentinel", "rescue", name, "--fenced"]:
+                if self._are_missing_hosts_off():
+                    fenced = {"rescue": True, "fenced": True, "wall_ms": sentinel.wall_ms()}
+                    sentinel.ask(lambda n: i.SwitchoverAsked(n, name, None, 10_000, orders.OPERATOR, **fenced))
             case ["trio-sentinel", "forget", name, address]:
                 orders.order(sentinel, Forget(master=name, replica=Address.read(address)), 3_600_000)
             case ["trio-sentinel", "pause", name]:
@@ -169,6 +173,10 @@ class Operator:
 
     def _server(self, host: str) -> FakeServer:
         return self.cluster.servers[Address(host, SERVER_PORT)]
+
+    def _are_missing_hosts_off(self) -> bool:
+        """The step tells the operator to make sure of that."""
+        return not any(self.cluster.sentinels[host].runs or self._server(host).up for host in self.beyond_repair)
 
     def _start_host(self, host: str) -> bool:
         """Its units start when it boots."""

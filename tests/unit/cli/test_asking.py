@@ -162,16 +162,16 @@ def test_where_sentinels_disagree_is_shown(fake: Fake, capsys: pytest.CaptureFix
     other["SENTINEL MASTERS"] = resp.array([instance(name="mm", ip="10.0.0.9", port=6379, flags="master")])
     port = int(fake(other).rpartition(":")[2])
     first = fake(answers("mm", "", port=port, runid="c" * 40))
-    assert main(["status", "--json", first]) == 1
+    assert main(["status", "--json", first]) == 2
     report = json.loads(capsys.readouterr().out)
     assert [one["differs"] for one in report["asked"]] == [[{"name": "mm", "address": "10.0.0.9:6379"}]]
     assert [one["agrees"] for one in report["masters"][0]["sentinels"]] == [True, False]
-    assert main(["status", first]) == 1
+    assert main(["status", first]) == 2
     out = capsys.readouterr().out
     assert "10.0.0.9:6379" in out
     assert f"More: trio-sentinel explain mm {first}\n" in out  # it can be copied
-    assert out.startswith("mm  10.0.0.1:6379  no failover possible\n")
-    assert main(["explain", "mm", "--timeout", "9", first]) == 1  # an address may stand behind options
+    assert out.startswith("mm  10.0.0.1:6379  SPLIT BRAIN, clients can write\n")
+    assert main(["explain", "mm", "--timeout", "9", first]) == 2  # an address may stand behind options
     assert "reports 10.0.0.9:6379 as the master, not 10.0.0.1:6379" in capsys.readouterr().out
 
 

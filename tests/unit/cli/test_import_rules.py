@@ -80,6 +80,13 @@ def test_a_difference_has_its_line(old, new, lines, blocks):
     assert not [*compare(old, old)]
 
 
+@pytest.mark.parametrize(("used_mb", "lines"), [(80, []), (95, [("maxmemory 113mb",)])])
+def test_the_data_must_leave_room_for_a_larger_backlog(used_mb, lines):
+    old = server({"used_memory": str(used_mb << 20), "repl_backlog_size": str(1 << 20)}, maxmemory=100 << 20)
+    new = server({"repl_backlog_size": str(12 << 20)}, maxmemory=100 << 20)
+    assert [one.lines for one in compare(old, new)] == lines
+
+
 def test_unused_modules_can_be_ignored():
     (finding,) = compare(server(modules={"json": 1}), server(modules={}), ignores_modules=True)
     assert not finding.blocks

@@ -236,7 +236,7 @@ def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None
 )
 def test_a_machine_that_may_be_cut_off_says_so(asked: AskedSentinel, word: str, told: str) -> None:
     text, found = page(replace(WELL, state="sdown", degraded=True), asked)
-    assert text.splitlines()[0].endswith(word)
+    assert f"  {word}, clients cannot write" in text.splitlines()[0]
     assert told in text
     assert ("partitioned" in text) is ("partitioned" in told)
     assert found == 2

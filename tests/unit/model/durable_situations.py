@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 
 from tests.sim.test_durable import (
     cut,
@@ -18,16 +19,19 @@ from tests.sim.test_durable import (
     with_files,
 )
 from tests.sim.test_flushing import with_replicas_that_lack_files, with_rewritten_replicas
+from tests.sim.test_lost_hosts import lose, rescue
 from tests.sim.test_migrations import failed_over_during_cutover
 from tests.sim.test_rebuilt_hosts import two_hosts_are_rebuilt
 from tests.sim.test_relays import with_a_firewall
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.records.override_kinds import DiskFault, Drain
+from trio_sentinel.model.records.title import TITLE_SETTING, SlowDisk
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
-from trio_sentinel.model.values import ServerLink
+from trio_sentinel.model.values import Origin, ServerLink
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.wire.server_users import read_users
 
@@ -362,3 +366,50 @@ def a_firewall_spares_only_open_connections():
 )
 def the_only_copy_has_returned():
     return two_hosts_are_rebuilt(), "s3"
+
+
+def after_a_rescue():
+    made = with_files(flushes=True, down_after_s=3)
+    lose(made, 1, 2)
+    assert rescue(made, "s1") is None
+    made.advance(3)
+    return made
+
+
+situation(Code.HOSTS_LOST, "master: Lost sentinels were removed, and only 1 of 3 are left")(after_a_rescue)
+situation(
+    Code.UNCONFIRMED,
+    "master: The master accepts writes without confirmation, by the program. If it fails, they are lost",
+)(after_a_rescue)
+
+
+@situation(Code.DATA_DISK_FULL, "master: The data disk of 192.0.2.3:6379 is full")
+def a_disk_is_full():
+    made = deployment()
+    sentinel, origin = made._sentinel("s1"), Origin(reason=DiskFault.FULL)
+    drain = {"what": Drain(host=made.servers[2].host, port=6379), "length_ms": 60_000, "origin": origin}
+    sentinel.ask(lambda n: i.StandingOrderAsked(request=n, wall_ms=sentinel.wall_ms(), **drain))
+    made.advance(1)
+    return made
+
+
+@situation(
+    Code.SLOW_DISK,
+    "master: The data disk of 192.0.2.3:6379 is slow: an fsync takes 400 ms, and each write that it stores waits "
+    "for one",
+)
+def a_disk_is_slow():
+    made = with_files(flushes=True)
+    observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[2]]
+    title = replace(observed.notes, slow_disk=SlowDisk(observed.started_at_s, 400))
+    observed.durability.settings[TITLE_SETTING] = title.render()
+    return made
+
+
+@situation(
+    Code.NOT_YET_LOST, "fenced: These sentinels are not marked as down yet: 198.51.100.2:26379, 198.51.100.3:26379"
+)
+def two_sentinels_have_just_died():
+    made = deployment(down_after_s=30)
+    lose(made, 1, 2)
+    return made

@@ -73,7 +73,7 @@ def test_a_master_without_replicas_is_an_outage() -> None:
         made.kill(one.address)
     made.advance(8)
     found = merged(report(made))
-    assert text_of([status_page(found)]).splitlines()[0].endswith("REFUSES WRITES")
+    assert text_of([status_page(found)]).splitlines()[0].endswith("REFUSES WRITES, clients cannot write")
     assert (worst(found), found.masters[0].next_command) == (CRITICAL, "systemctl start redis-server")
 
 

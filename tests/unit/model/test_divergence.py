@@ -72,9 +72,9 @@ def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchro
     kit.info(MASTER, follower("A", 1))  # the full resynchronisation has begun
     assert not losses(kit)
     loss = after(kit, follower("B", 5000))
-    assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("lost", 117_000, True, "A", 0)
+    assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("possible", 117_000, True, "A", 0)
     assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
-    assert loss.summary == "writes lost: some, at most 117,000 bytes"
+    assert loss.summary == "writes lost: possibly none, at most 117,000 bytes"
     assert loss.where == divergence.NO_SALVAGE
 
 
@@ -83,13 +83,7 @@ def test_a_report_begins_with_confirmed_writes_once_a_client_has_sent_wait() -> 
     for has_waits in (True, False):  # the server restarts, or its statistics are reset
         kit.hear(SettingHeard(ServerLink(NAME, MASTER), "statistics", has_waits=has_waits))
     loss = after(replace_master(kit), old_master(50_000), follower("A", 118_000), follower("B", 5000))
-    assert loss.summary == "confirmed writes may be affected. Writes lost: some, at most 117,000 bytes"
-
-
-@pytest.mark.parametrize(("removed_keys", "verdict"), [(9000, "lost"), (10_000, "possible")])
-def test_keys_that_expired_since_the_fork_are_no_lost_writes(removed_keys: int, verdict: str) -> None:
-    kit = replace_master(healthy(removed_keys=9000))
-    assert after(kit, follower("A", 118_000, removed_keys=removed_keys), follower("B", 5000)).verdict == verdict
+    assert loss.summary == "confirmed writes may be affected. Writes lost: possibly none, at most 117,000 bytes"
 
 
 @pytest.mark.parametrize(
@@ -139,9 +133,9 @@ def test_the_report_of_a_restarted_server_leads_to_the_salvage_of_serve() -> Non
     assert loss.where.endswith(f"on {MASTER.host}. Run trio-sentinel salvage there")
 
 
-def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:
+def test_a_sentinel_that_missed_the_demotion_gives_no_amount() -> None:
     loss = after(replace_master(healthy()), old_master(50_000), follower("B", 5000))
-    assert loss.amount == f"some, in at least 49,000 bytes of replication stream; {divergence.UNSEEN}"
+    assert loss.amount == f"unknown, because {divergence.UNSEEN}"
 
 
 def test_a_sentinel_that_saw_only_the_before_and_after_does_not_say_none() -> None:
@@ -181,38 +175,19 @@ def test_what_a_master_had_in_memory_before_a_restart_is_unknown(readings: list[
     assert after(replace_master(healthy()), *readings).amount == f"unknown, because {divergence.RESTARTED}"
 
 
-@pytest.mark.parametrize(
-    ("counts", "verdict"),
-    [
-        ([None, None, None], "possible"),
-        ([(7, 3), (7, 3), (7, 3)], "none"),
-        ([(7, 3), (7, 3), (7, 4)], "lost"),
-        ([(7, 3), (7, 3), (8, 3)], "possible"),  # a save has reset the count
-    ],
-)
-def test_an_amount_that_hellos_explain_is_judged_by_the_count_of_changes(
-    counts: list[tuple[int, int] | None], verdict: str
-) -> None:
-    kit = replace_master(healthy(changes=counts[0]))
-    readings = old_master(FORK + 200, changes=counts[1]), follower("A", FORK + 400, changes=counts[2])
-    loss = after(kit, *readings, follower("B", 5000))
-    assert (loss.verdict, loss.bytes) == (verdict, 400)
+@pytest.mark.parametrize("changes", [None, (7, 3), (7, 400)])
+def test_the_counters_of_info_prove_neither_a_loss_nor_that_there_was_none(changes: tuple[int, int] | None) -> None:
+    kit = replace_master(healthy(changes=changes and (7, 3)))
+    loss = after(kit, follower("A", FORK + 40_000, changes=changes), follower("B", 5000))
+    assert (loss.verdict, loss.bytes) == ("possible", 40_000)
 
 
-def test_changes_that_may_be_from_before_the_fork_prove_no_loss() -> None:
-    kit = given()
-    kit.hello(P1)
-    kit.info(MASTER, old_master(FORK - 100, replicas=(R1, R2), changes=(7, 3)))
-    loss = after(replace_master(kit), follower("A", FORK + 400, changes=(7, 4)), follower("B", 5000))
-    assert loss.verdict == "possible"
-
-
-def test_what_an_append_only_file_has_grown_by_is_lost_although_no_info_showed_it() -> None:
+def test_what_an_append_only_file_has_grown_by_is_a_sign_of_a_loss() -> None:
     kit = replace_master(healthy(changes=(7, 3), aof_bytes=100))
     again = old_master(0, run_id=RESTARTED, replid="C", changes=(9, 0), aof_bytes=70_100, uptime_ms=0)
     kit.info(MASTER, old_master(FORK + 80_000, changes=(7, 3), aof_bytes=100))  # hellos and messages
     loss = after(kit, again, follower("B", 5000, run_id=RESTARTED))
-    assert (loss.verdict, loss.bytes) == ("lost", 150_000)
+    assert (loss.verdict, loss.suspected) == ("unknown", True)
 
 
 def test_the_growth_of_a_replicas_file_may_have_come_from_the_new_master() -> None:
@@ -226,8 +201,8 @@ def test_the_growth_of_a_replicas_file_may_have_come_from_the_new_master() -> No
     assert not losses(kit, R2)
 
 
-@pytest.mark.parametrize(("in_masters_file", "verdicts"), [(40_000, []), (10_000, ["lost"])])
-def test_a_replica_loses_only_what_its_file_has_beyond_the_masters(in_masters_file: int, verdicts: list[str]) -> None:
+@pytest.mark.parametrize("in_masters_file", [40_000, 10_000])
+def test_the_report_on_the_masters_file_covers_a_replica_whose_stream_is_longer(in_masters_file: int) -> None:
     """Each WAIT puts a request for acknowledgements into the stream, and into no file."""
     kit = healthy(aof_bytes=100)
     replica = {"run_id": FIRST, "replid": "A", "keys": 9, "priority": 0, "repl_offset": FORK, "aof_bytes": 100}
@@ -242,7 +217,7 @@ def test_a_replica_loses_only_what_its_file_has_beyond_the_masters(in_masters_fi
     kit.servers[R1].info = replica_info(**(replica | {"replid": "C"}))
     kit.wait(40_000)
     assert [one.why for one in losses(kit)] == [file_starts.MAY_BE_CUT]
-    assert [one.verdict for one in losses(kit, R1)] == verdicts
+    assert not losses(kit, R1)
 
 
 def test_a_master_without_a_backlog_does_not_count_its_writes() -> None:
@@ -261,13 +236,13 @@ def test_a_dead_master_is_reported_once_as_unknown_and_again_when_it_is_back() -
     kit.servers[MASTER].info = follower("A", 900_000)
     kit.find(MASTER)
     kit.info(MASTER, follower("B", 5000))
-    assert [(one.pending, one.verdict) for one in losses(kit)] == [(True, "unknown"), (False, "lost")]
+    assert [(one.pending, one.verdict) for one in losses(kit)] == [(True, "unknown"), (False, "possible")]
 
 
 def test_a_replica_is_reported_only_if_it_was_ahead() -> None:
     ahead, behind = replace_master(healthy()), replace_master(healthy())
     loss = after(ahead, follower("A", 61_000, run_id=SECOND), follower("B", 5000, run_id=SECOND), server=R2)
-    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 60_000, True)
+    assert (loss.verdict, loss.bytes, loss.exact) == ("possible", 60_000, True)
     behind.info(R2, follower("B", 5000, run_id=SECOND))
     assert not losses(behind, R2)
 
@@ -280,17 +255,11 @@ def test_the_report_waits_for_a_sentinel_that_learns_of_the_failover_late() -> N
     assert after(replace_master(kit), follower("B", 5000)).bytes == 117_000
 
 
-def test_writes_before_and_after_a_restart_of_the_old_master_add_up() -> None:
-    again = old_master(20_500, run_id=RESTARTED, replid="C", replid2="A", replid2_until=501)
-    loss = after(replace_master(healthy()), old_master(31_000), again, follower("B", 5000, run_id=RESTARTED))
-    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 30_000 + 20_000, False)
-
-
 @pytest.mark.parametrize(
     ("now", "amount"),
     [
-        ({"replid2": "A", "replid2_until": 501}, "some, in at least 89,500 bytes"),
-        ({"keys": 0}, f"some; {divergence.RESTARTED_EMPTY}"),
+        ({"replid2": "A", "replid2_until": 501}, f"unknown, because {divergence.RESTARTED}"),
+        ({"keys": 0}, f"unknown, because {divergence.RESTARTED_EMPTY}"),
         ({"aof_bytes": 77}, f"unknown, because {file_starts.MAY_BE_CUT}"),
     ],
 )
@@ -339,7 +308,7 @@ def test_the_amount_is_exact_if_a_salvage_promoted_the_replica_between_two_infos
     kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=50_000, keys=9))
     demoted = follower("C", 50_000, run_id=SECOND, replid2="A", replid2_until=50_001)
     loss = after(replace_master(kit), demoted, follower("B", 5000, run_id=SECOND), server=R2)
-    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 49_000, True)
+    assert (loss.verdict, loss.bytes, loss.exact) == ("possible", 49_000, True)
 
 
 def test_an_unknown_loss_has_no_amount_and_no_end() -> None:
@@ -362,41 +331,3 @@ def test_the_offset_of_a_master_without_a_backlog_does_not_show_that_it_lost_not
     kit.info(R2, replica_info(repl_offset=FORK, master_link_up=False, **fork))
     loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
     assert loss.verdict == "unknown"
-
-
-@pytest.mark.parametrize(("at_master", "verdict"), [((7, 3), "lost"), ((7, 4), "possible")])
-def test_a_few_writes_after_a_promotion_by_hand_are_lost_if_the_master_was_idle(
-    at_master: tuple[int, int], verdict: str
-) -> None:
-    kit = healthy(changes=(7, 3))
-    kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=FORK, keys=9, changes=(5, 0)))
-    kit.info(MASTER, old_master(FORK + 900, replicas=(R1,), changes=at_master))
-    fork = {"run_id": SECOND, "replid": "C", "replid2": "A", "replid2_until": FORK + 401, "keys": 10, "changes": (5, 1)}
-    kit.info(R2, master_info(written_offset=FORK + 450, backlog_from=0, **fork))
-    kit.info(R2, replica_info(repl_offset=FORK + 450, master_link_up=False, **fork))
-    loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
-    assert loss.verdict == verdict
-
-
-@pytest.mark.parametrize(
-    ("base_before", "base", "loaded_keys", "verdict"),
-    [(5000, 5000, 9, "lost"), (0, 88, 0, "lost"), (5000, 4000, 9, "unknown"), (5000, 88, 0, "unknown")],
-)
-def test_a_longer_file_proves_a_loss_only_with_the_same_base(
-    base_before: int, base: int, loaded_keys: int, verdict: str
-) -> None:
-    kit = replace_master(healthy(aof_bytes=6000, aof_base_bytes=base_before))
-    file = {"run_id": "f" * 40, "aof_bytes": 90_000, "aof_base_bytes": base, "loaded_keys": loaded_keys}
-    loss = after(kit, follower("C", 1, master_link_down_ms=-1000, **file), follower("B", 5000, **file))
-    assert (loss.verdict, loss.suspected) == (verdict, True)
-
-
-@pytest.mark.parametrize(
-    ("durable", "count", "verdict"), [(1, 1, "lost"), (1, 2, "possible"), (1, 3, "lost"), (0, 2, "lost")]
-)
-def test_only_the_changes_of_one_marker_prove_no_write(durable: int, count: int, verdict: str) -> None:
-    kit = replace_master(healthy(ExtraSettings(durable={NAME: durable}), aof_bytes=77, changes=(7, 0)))
-    kit.info(R2, follower("B", 5000, run_id=SECOND, replid2="A", replid2_until=FORK + 1))
-    kit.info(R1, replace(kit.servers[R1].info, replicas=(R2,), good_replicas=1, written_offset=5000))
-    changed = {"aof_bytes": 300, "changes": (7, count)}
-    assert after(kit, follower("A", FORK + 250, **changed), follower("B", 5000, **changed)).verdict == verdict

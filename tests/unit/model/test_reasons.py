@@ -98,6 +98,8 @@ def of_a_move(kit: Given) -> Iterator[tuple[str, Reason]]:
     yield from (("move", reason) for reason in plan.reasons)
     plan = plan_of_rescue(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     yield from (("rescue", reason) for reason in plan.reasons)
+    plan = plan_of_rescue(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, fenced=True)
+    yield from (("fenced", reason) for reason in plan.reasons)
 
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "reasons.md"

@@ -67,7 +67,7 @@ def notices(cluster: Cluster) -> list[Notice]:
 def test_history_shows_the_amount_and_the_times_once_with_the_failover() -> None:
     text = history(after_a_partition())
     assert text.count("data loss") == 1
-    assert f"writes lost: some, at most {WRITES * WRITE_BYTES // 1000}," in text
+    assert f"writes lost: possibly none, at most {WRITES * WRITE_BYTES // 1000}," in text
     assert "bytes written between 1970" in text
 
 
@@ -77,9 +77,11 @@ def test_history_says_unknown_while_the_old_master_is_dead() -> None:
     assert not notices(cluster)
 
 
-def test_a_loss_is_a_notification_of_the_highest_level() -> None:
+def test_a_discarded_stream_that_no_salvage_has_counted_is_a_warning() -> None:
     found = notices(after_a_partition())
-    assert {(one.level, one.title) for one in found} == {("failure", "mymaster: writes were lost on 10.0.0.1:6379")}
+    assert {(one.level, one.title) for one in found} == {
+        ("warning", "mymaster: writes may have been lost on 10.0.0.1:6379")
+    }
     assert any(one.data_loss is not None and one.data_loss.exact for one in found)
 
 
@@ -101,7 +103,7 @@ def test_metrics_count_the_same_bytes_once() -> None:
     counts = LossCounts()
     for loss in (LOSS, replace(LOSS, server="b:1", bytes=25), replace(LOSS, replid="B", verdict="possible")):
         counts.add(loss)
-    assert (counts.bytes, counts.reports) == (25, {"lost": 2, "possible": 1})
+    assert (counts.bytes, counts.reports) == (35, {"lost": 2, "possible": 1})
     cluster, counters = after_a_partition(), Counters(RunId("a" * 40))
     counters.receive(entry for one in cluster.each_up() for entry in journal(cluster, one))
     assert counters.losses["mymaster"].bytes // 1000 == WRITES * WRITE_BYTES // 1000

@@ -201,7 +201,6 @@ async def test_a_new_client_waits_for_a_master_that_is_nearly_ready(relay, autoj
     assert await client.read() == OK
 
 
-@pytest.mark.xfail(reason="The relay learns a sentinel's peers only in its first term, and counts them as unreachable")
 async def test_the_first_client_waits_for_a_busy_master_if_one_sentinel_is_given(nursery, monkeypatch, autojump_clock):
     relay = Relayed(nursery, monkeypatch, given=SENTINELS[:1])
     relay.master.errors["INFO"], client = "BUSY", relay.connect()

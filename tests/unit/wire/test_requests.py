@@ -88,13 +88,13 @@ def test_monitor_leaves_host_and_port_to_later_checks() -> None:
 @pytest.mark.parametrize("options", [("REASON", "why", "PLAN"), ("plan", "reason", "why")])
 def test_rescue_takes_its_options_in_any_order(options: tuple[str, ...]) -> None:
     wanted = RESCUE.parse(argv("SENTINEL", "RESCUE", "m", *options))
-    assert wanted == {"name": "m", "reason": "why", "plan": True}
+    assert wanted == {"name": "m", "reason": "why", "plan": True, "fenced": False}
 
 
 @pytest.mark.parametrize("options", [("TO", "10.0.0.1", "6379"), ("PLAN", "TO", "plan", "6379"), ("REASON",)])
 def test_rescue_refuses_other_options_under_its_own_name(options: tuple[str, ...]) -> None:
     text = refusal(lambda: RESCUE.parse(argv("SENTINEL", "RESCUE", "m", *options)))
-    assert text.endswith("SENTINEL RESCUE takes REASON text and PLAN")
+    assert text.endswith("SENTINEL RESCUE takes REASON text, PLAN and FENCED")
 
 
 def test_failover() -> None:

@@ -58,7 +58,7 @@ async def look(
             Answer(asked=AskedSentinel(address=str(one.where), answers=False, reason=one.reason)) for one in errors
         )
         more = wheres[place + 1 :]
-        found = _others(report, [where, *more]) if others else {}
+        found = _others(report, wheres) if others else {}
         asked = await _ask_others(more, found, access, _unproven(report), master)
         return replace(compared(report, (*refused, *asked)), where=str(where), client_certificates=access.certificates)
     raise Unusable("No sentinel was specified")

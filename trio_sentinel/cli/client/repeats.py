@@ -10,6 +10,7 @@ import trio
 
 from trio_sentinel.cli.screens.page import safe
 from trio_sentinel.client.connection import Connection
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.reports.switchover import SwitchoverReport
 from trio_sentinel.terminal import print_error
 from trio_sentinel.wire import documents
@@ -39,9 +40,14 @@ async def promote_once(
         if not has_target and address_of(after) != address_of(before):  # sent again, it would move the master back
             return await _working_master(connection, given.name, within_s) or report
         report = await send()
-    if given.command.action.rescue and report.result == "refused":
+    if given.command.action.rescue and report.result == "refused" and not _is_contradicted(report):
         return await _working_master(connection, given.name, within_s) or report
     return report
+
+
+def _is_contradicted(report: SwitchoverReport) -> bool:
+    """Whether the hosts that the operator has declared lost still answer. A working master does not settle that."""
+    return any(one.code == Code.NOT_FENCED.code for one in report.reasons)
 
 
 async def _working_master(connection: Connection, name: str, within_s: float) -> SwitchoverReport | None:

@@ -18,7 +18,7 @@ from trio_sentinel.cli.importing.source import Source
 from trio_sentinel.cli.importing.target import Target
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
-from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.reasons.reason import Code, size
 from trio_sentinel.model.records.profile import Profile, Users, read_profile
 from trio_sentinel.model.servers.comparison import rules
 from trio_sentinel.model.values import Address
@@ -95,6 +95,7 @@ def compare(old: Server, new: Server, *, ignores_modules: bool = False) -> Itera
     for difference in rules.compare(copied, profile, users=(old.users, new.users)):
         if finding := _reword(difference, old, new, ignores_modules=ignores_modules):
             yield finding
+    yield from _lack_of_room(old, new)
     names = [*NOTICED]
     if old.profile.appendonly and old.settings.get("appendfsync") == "always":
         names.append("appendfsync")
@@ -107,6 +108,19 @@ def compare(old: Server, new: Server, *, ignores_modules: bool = False) -> Itera
         if name in old.settings and new.settings.get(name, old.settings[name]) != old.settings[name]:
             its, wanted = (one.settings[name] or '""' for one in (new, old))
             yield _setting(name, its, wanted, f"{name} {wanted}")
+
+
+def _lack_of_room(old: Server, new: Server) -> Iterator[Finding]:
+    """The backlog counts towards ``maxmemory``, and from Redis 7 on it grows only with the writes after the copy."""
+    limit, backlog = new.profile.maxmemory or 0, number(new.info, "repl_backlog_size")
+    data = number(old.info, "used_memory") - number(old.info, "mem_not_counted_for_evict")
+    data -= number(old.info, "mem_replication_backlog")
+    if data <= limit < data + backlog and backlog > number(old.info, "repl_backlog_size"):
+        text = f"maxmemory is {size(limit)}, too little for the {size(data)} in use and a backlog of {size(backlog)}"
+        yield Finding(
+            f"{text}. As that fills, the new master evicts keys or refuses writes",
+            (f"maxmemory {(limit + backlog >> 20) + 1}mb",),
+        )
 
 
 def _reword(difference: rules.Difference, old: Server, new: Server, *, ignores_modules: bool) -> Finding | None:

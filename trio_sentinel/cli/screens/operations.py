@@ -14,7 +14,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.model.diagnosis.steps import AND
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length
-from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS
+from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS, DiskFault
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import MasterReport
@@ -32,6 +32,7 @@ def diagnosis(report: ClusterReport, master: MasterReport, *, named: bool = Fals
     for label, text, command, style in (
         ("Next step:", found.step, found.command, "bold"),
         ("", found.fallback, found.fallback_command, page.QUIET),
+        ("", found.last_resort, found.last_resort_command, page.QUIET),
     ):
         if text:
             yield _labelled(label, f"{text}:" if command else page.sentence(text), style)
@@ -47,9 +48,10 @@ def _labelled(label: str, text: str, style: str) -> RenderableType:
 
 
 def sentinel_for(report: ClusterReport, master: MasterReport) -> str:
-    """Where commands about `master` go: the sentinel that this page is from, unless only another has a majority.
-    Empty if the commands go there by default."""
-    return report.majority_at.get(master.name, "" if report.where == str(access.USUAL) else report.where)
+    """Where commands about `master` go: the sentinel whose rules have given the advice, or one with a majority. Empty
+    if the commands go there by default."""
+    others = report.majority_at | report.diagnosed_at
+    return others.get(master.name, "" if report.where == str(access.USUAL) else report.where)
 
 
 def _addressed(command: str, where: str) -> str:
@@ -69,6 +71,8 @@ def overrides(active: Sequence[OrderReport]) -> Iterator[RenderableType]:
 def _described(one: OrderReport) -> Reason:
     name = one.order.partition(" ")[2] if one.kind == "drain" else one.master or "--all"
     row = Code.ACTIVE_DRAIN if one.kind == "drain" else Code.ACTIVE_PAUSE
+    if one.kind == "drain" and one.origin.reason in DiskFault:
+        row = Code.DISK_DRAIN
     length_ms = round((one.until - one.given_at).total_seconds() * 1000)
     if one.kind == "pause" and length_ms >= LONG_PAUSE_MS:
         row = Code.LONG_PAUSE

@@ -41,6 +41,11 @@ LISTED: Final = 30
 """If there are more, up to this many masters with problems have one line each."""
 LOSS_SHOWN_FOR: Final = timedelta(hours=24)
 RELAY_STYLES: Final = {"ok": "", "unusable": BAD}
+WRITES: Final = {
+    True: ("clients can write", ""),
+    False: ("clients cannot write", BAD),
+    None: ("writes may fail", POOR),
+}
 STATES: Final = {
     "ok": ("ok", page.GOOD),
     "sdown": ("DOWN", BAD),
@@ -179,27 +184,33 @@ def _short(master: MasterReport) -> tuple[page.Cell, ...]:
 
 
 def heading(report: ClusterReport, master: MasterReport) -> Text:
-    """Its name, where clients write, and its state, in the words of the dashboard."""
-    word, style = STATES[master.state]
-    if is_locked_out(master):
-        return _title(master, "unknown: authentication failed", BAD)
-    if master.diagnosis is not None and master.diagnosis.minority:
-        return _title(master, "unknown: no majority", BAD)
-    if _refuses_writes(master):
-        word, style = _refusal(master), BAD
-    elif master.state == "ok" and not master.failover.possible:
-        word, style = "no failover possible", POOR
-    elif _has(master, Code.NOT_REPLICATED):
-        word, style = "NOT REPLICATED", BAD
-    elif master.state == "ok" and _severity(report, master) != GOOD:
-        word, style = "degraded", POOR
+    """Its name, where clients write, its state in the words of the dashboard, and whether they can write."""
+    word, style = _state(report, master)
     title = _title(master, word, style)
     state_ms = master.failover.running_ms if master.state == "failover" else master.down_ms
-    if state_ms is not None:
+    if state_ms is not None and not word.startswith("unknown"):
         title.append(f" for {page.length(state_ms)}", style=style)
     if master.failover.phase is not None:
         title.append(f" ({safe(master.failover.phase)})", style=QUIET)
-    return title
+    words, style = WRITES[master.writable]
+    where = " here" if master.diagnosis is not None and master.diagnosis.minority else ""
+    return title.append(f", {words}{where}", style=style)
+
+
+def _state(report: ClusterReport, master: MasterReport) -> tuple[str, str]:
+    if any(one.code == Code.SPLIT_BRAIN.code for one in master.problems):
+        return "SPLIT BRAIN", BAD
+    if is_locked_out(master):
+        return "unknown: authentication failed", BAD
+    if master.diagnosis is not None and master.diagnosis.minority:
+        return "unknown: no majority", BAD
+    if _refuses_writes(master):
+        return _refusal(master), BAD
+    if master.state == "ok" and not master.failover.possible:
+        return "no failover possible", POOR
+    if _has(master, Code.NOT_REPLICATED):
+        return "NOT REPLICATED", BAD
+    return ("degraded", POOR) if master.state == "ok" and _severity(report, master) != GOOD else STATES[master.state]
 
 
 def _title(master: MasterReport, word: str, style: str) -> Text:
@@ -209,7 +220,7 @@ def _title(master: MasterReport, word: str, style: str) -> Text:
 def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableType]:
     yield heading(report, master)
     yield from outlook(report, master)
-    if master.durable:
+    if master.durable and not _has(master, Code.UNCONFIRMED):
         relay = "" if master.relay is None else f" or by the relay on port {master.relay.port}"
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}{relay}.", style=QUIET)
         if promise := PROMISES.get(master.promise or ""):

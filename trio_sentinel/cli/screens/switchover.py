@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rich.console import RenderableType
+from rich.text import Text
 
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, GOOD, POOR, say
@@ -55,8 +56,8 @@ def _plan(report: SwitchoverReport) -> Iterator[RenderableType]:
     yield page.steps(report.steps)
 
 
-def rescue_page(report: SwitchoverReport) -> RenderableType:
-    """The page about a rescue."""
+def rescue_page(report: SwitchoverReport, *, command: str = "") -> RenderableType:
+    """The page about a rescue. `command` executes a plan."""
     name, new = report.master, report.new_address
     match report.result:
         case "moved":
@@ -67,6 +68,7 @@ def rescue_page(report: SwitchoverReport) -> RenderableType:
             return page.pages((say(f"{name}: the rescue failed.", BAD), page.reasons(report.reasons)))
         case "possible":
             best = say(f"{name}: {new} has the best data, and can become the master.", GOOD)
-            return page.pages((best, page.steps(report.steps)))
+            go = (say("If those hosts are off, run:"), Text(" " * 6 + page.safe(command), "bold")) if command else ()
+            return page.pages((best, page.steps(report.steps), *go))
         case _:
             return page.pages((say(f"{name}: nothing was changed.", BAD), page.reasons(report.reasons)))

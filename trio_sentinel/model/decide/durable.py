@@ -34,7 +34,7 @@ from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import identity, overwrites, role_changes
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import choice, detach_address, fence, markers, membership, originals
-from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.servers.overrides import end_override, pause_of, unconfirmed
 from trio_sentinel.model.servers.selection import purpose_of, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, SelectingReplica, WaitingForPromotion
@@ -61,6 +61,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     running = master.failover
     if running is None:
         yield from _learn_epochs(s, master)
+        yield from _confirm_again(s, master)
         yield from _keep_fence(s, master)
         yield from _attach_strays(s, master)
     elif isinstance(running.phase, SelectingReplica) and not running.is_switchover:
@@ -252,10 +253,17 @@ def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
             yield _attach(s, master, observed, master.address, master.config_epoch)
 
 
+def _confirm_again(s: Situation, master: Master) -> Iterator[Event]:
+    """The fence returns as soon as it stops no write."""
+    if (known := unconfirmed(s, master)) and s.is_healthy(master) and fence.is_writable(s, master, s.server(master)):
+        if s.server(master).info_asked_at_ms > known.since_ms:
+            yield end_override(s, known, "the master has its replicas again")
+
+
 def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
     """During a pause the settings belong to the operator. A replaced master is not touched until it is a replica."""
     replicas = s.confirmations(master)
-    for address in membership.members(master) if pause_of(s, master) is None else ():
+    for address in membership.members(master) if pause_of(s, master) is None or unconfirmed(s, master) else ():
         observed = s.server(master, address)
         known = observed.durability
         yield from _report_error(s, master, observed)
@@ -263,7 +271,7 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
             continue
         if known.as_master and not (observed.is_configured_master and _is_settled(s, master)):
             continue
-        settings = originals.noting(known.settings) | fence.settings(replicas)
+        settings = originals.noting(known.settings) | fence.settings(fence.required(s, master, observed))
         if _has_stale_title(s, observed, settings):
             continue
         yield FenceSet(

@@ -123,7 +123,12 @@ def _missed_ms(s: Situation, master: Master, address: Address) -> Millis:
     """Each change costs a save, so it grows in steps, and only until the replica is stale."""
     observed = s.server(master, address)
     missed_ms = min(observed.missed_ms, ranking.stale_after_ms(master) + 2 * MISSED_STEP_MS)
-    return 0 if s.confirmations(master) else missed_ms - missed_ms % MISSED_STEP_MS
+    stale_ms = ranking.stale_after_ms(master) + 1  # rounding must not make a stale replica eligible after a restart
+    return (
+        0
+        if s.confirmations(master)
+        else max(missed_ms - missed_ms % MISSED_STEP_MS, stale_ms * (missed_ms >= stale_ms))
+    )
 
 
 def _record_process(s: Situation, master: Master, observed: ServerObservation) -> Iterator[Event]:

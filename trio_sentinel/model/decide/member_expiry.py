@@ -7,7 +7,7 @@ to hear of it, and with fewer known sentinels a majority is smaller. So a member
 1. another one came in its place, after it was last heard or at most a day before, and nothing has come from there for
    an hour (`REPLACED_MS`). Each newcomer takes one place. A sentinel that was started later than the newcomers cannot
    tell them from the others, so without one it takes a week (`LOST_MS`). One that came before counts only if it was
-   surplus (`_full_size`): otherwise the deployment was still being installed;
+   surplus (`full_size`): otherwise the deployment was still being installed;
 2. it would not come back as a master. Only a server that is known here is commanded to follow the current one, so a
    server that was the master when it fell silent is kept for a day, and without a newcomer forever;
 3. the sentinels here are those that count: half of them or more never disappeared together. These may be alive on the
@@ -229,7 +229,7 @@ def _has_always_had_majority(voters: int, silent_since_ms: Sequence[Millis]) -> 
 
 def replicas(s: Situation, master: Master) -> list[Departure[Address]]:
     """The replicas that are gone, and the servers that came in their place."""
-    return _departures(*_servers(s, master), _full_size(master))
+    return _departures(*_servers(s, master), full_size(master))
 
 
 def _servers(s: Situation, master: Master) -> tuple[list[_Place[Address]], list[_Place[Address]]]:
@@ -269,20 +269,20 @@ def sentinels(s: Situation, master: Master) -> list[Departure[RunId]]:
             gone.append(_Place(run_id, opinion.came_at_ms, heard_at_ms, since_ms, (REPLACED_MS, LOST_MS)))
         else:
             here.append(_Place(run_id, opinion.came_at_ms))
-    return _departures(gone, here, _full_size(master) - 1)  # this sentinel is in neither list
+    return _departures(gone, here, full_size(master) - 1)  # this sentinel is in neither list
 
 
-def _full_size(master: Master) -> int:
+def full_size(master: Master) -> int:
     """How many hosts the deployment may be meant to have: the most of which its quorum is a majority, and at least the
     three that it takes to survive the loss of one."""
     return max(3, 2 * master.settings.quorum - 1)
 
 
 def _departures[Key: (Address, RunId)](
-    gone: Sequence[_Place[Key]], here: Sequence[_Place[Key]], full_size: int
+    gone: Sequence[_Place[Key]], here: Sequence[_Place[Key]], size: int
 ) -> list[Departure[Key]]:
     """Who took whose place. Those that fell silent first get the first that came."""
-    surplus = len(gone) + len(here) - full_size
+    surplus = len(gone) + len(here) - size
     new = sorted((one for one in here if one.came_at_ms is not None), key=lambda one: one.came_at_ms or 0)
     found = []
     for old in sorted(gone, key=lambda one: one.heard_at_ms):

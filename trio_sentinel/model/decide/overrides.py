@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
+from trio_sentinel.model.events import Event, StandingOrderExpired
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.peers import reach
@@ -13,7 +13,6 @@ from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.records.override_kinds import (
     MAX_LENGTH_MS,
-    MAX_ORDERS,
     MIN_LENGTH_MS,
     MOST_AHEAD_MS,
     REMEMBERED_MS,
@@ -24,10 +23,10 @@ from trio_sentinel.model.records.override_kinds import (
     StandingOrder,
     What,
 )
-from trio_sentinel.model.servers.overrides import active, active_as
+from trio_sentinel.model.servers.overrides import active, active_as, new_order, take, taken
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
-from trio_sentinel.model.values import Millis, Origin
+from trio_sentinel.model.values import Millis
 
 
 def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
@@ -45,9 +44,7 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
         return Refused(reason)  # it would take effect after the partition, when it is out of date
     elif known is not None and not origin.reason:
         origin = known.order.origin  # only the time is renewed, so that an earlier restart does not end a drain
-    order = _new(s, asked.what, origin, asked.wall_ms, asked.length_ms)
-    events = tuple(_taken(s, order, s.now_ms + asked.length_ms))
-    return events or Refusal.TOO_MANY_ORDERS
+    return tuple(take(s, asked.what, origin, asked.wall_ms, asked.length_ms)) or Refusal.TOO_MANY_ORDERS
 
 
 def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | None:
@@ -98,30 +95,15 @@ def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] |
     events: list[Event] = []
     for known in active_as(s, asked.what):
         length_ms = max(REMEMBERED_MS, known.order.until_ms - asked.wall_ms, known.order.length_ms)
-        order = _new(s, known.order.what, asked.origin, asked.wall_ms, min(length_ms, MAX_LENGTH_MS), over=True)
-        events += _taken(s, order, s.now_ms + order.length_ms)
+        order = new_order(s, known.order.what, asked.origin, asked.wall_ms, min(length_ms, MAX_LENGTH_MS), over=True)
+        events += taken(s, order, s.now_ms + order.length_ms)
     return tuple(events) or Refusal.NOT_ORDERED
-
-
-def _new(
-    s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis, *, over: bool = False
-) -> StandingOrder:
-    known = s.state.standing.get(what)
-    return StandingOrder(
-        what=what,
-        given_at_ms=wall_ms if known is None else max(wall_ms, known.order.given_at_ms + 1),
-        by=s.state.my_id,
-        until_ms=wall_ms + length_ms,
-        length_ms=length_ms,
-        origin=origin,
-        over=over,
-    )
 
 
 def hear(s: Situation, heard: StandingOrdersHeard) -> Iterator[Event]:
     """Take what is news in the orders of another sentinel."""
     for order, left_ms in news(s, heard):
-        yield from _taken(s, order, s.now_ms + min(left_ms, order.length_ms, MAX_LENGTH_MS))
+        yield from taken(s, order, s.now_ms + min(left_ms, order.length_ms, MAX_LENGTH_MS))
 
 
 def news(s: Situation, heard: StandingOrdersHeard) -> Iterator[tuple[StandingOrder, Millis]]:
@@ -136,18 +118,6 @@ def news(s: Situation, heard: StandingOrdersHeard) -> Iterator[tuple[StandingOrd
 
 def _left_ms(order: StandingOrder, wall_ms: Millis) -> Millis:
     return min(order.until_ms - wall_ms, order.length_ms, MAX_LENGTH_MS)
-
-
-def _taken(s: Situation, order: StandingOrder, ends_at_ms: Millis) -> Iterator[Event]:
-    """Nothing follows if there is no room for it."""
-    standing = s.state.standing
-    if order.what not in standing and len(standing) >= MAX_ORDERS:
-        over = [known for known in standing.values() if known.order.over]
-        if not over:
-            return
-        yield StandingOrderExpired(order=min(over, key=lambda known: known.ends_at_ms).order)
-    known = Known(order, s.now_ms, ends_at_ms)
-    yield StandingOrderEnded(known=known) if order.over else StandingOrderTaken(known=known, at_ms=s.now_ms)
 
 
 def restored(orders: tuple[StandingOrder, ...], wall_ms: Millis | None, now_ms: Millis) -> tuple[Known, ...]:

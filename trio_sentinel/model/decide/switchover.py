@@ -6,7 +6,8 @@ and ``--plan`` reports the same reasons.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import NamedTuple
 
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
@@ -16,7 +17,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because, length, no
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.records.override_kinds import Drain, Known, StandingOrder
-from trio_sentinel.model.servers import imports, relays, zones
+from trio_sentinel.model.servers import disks, imports, relays, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -28,7 +29,7 @@ from trio_sentinel.model.servers.overrides import drain_of, end_override, pause_
 from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
-from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin
+from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin, RunId
 
 Start = Callable[[Situation, Master, FailoverMode, Switchover], Iterator[Event]]
 
@@ -65,7 +66,7 @@ def begin(
 
 def check(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     """Start the first of the switchovers that a sentinel decides on itself."""
-    for rule in (evacuate, leave_unusable_relay, honour_priority) if master.failover is None else ():
+    for rule in (evacuate, leave_useless_master, honour_priority) if master.failover is None else ():
         if events := tuple(rule(s, master, start)):
             yield from events
             return
@@ -89,32 +90,68 @@ def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
         yield from start(s, master, FailoverMode.COORDINATED, order)
 
 
-def leave_unusable_relay(s: Situation, master: Master, start: Start) -> Iterator[Event]:
-    """Hand over a master whose relay has been unusable for `down-after-milliseconds`. The server has answered all that
-    time, so nothing is lost. The sentinels that find it so take turns, because the first may be unable to lead."""
-    relay = s.server(master).relay
-    if relay is None or not relay.is_failing or relay.answer is None or (to := relay_successor(s, master)) is None:
+class _Fault(NamedTuple):
+    """Why a master that answers is of no use to its clients."""
+
+    text: str
+    since_ms: Millis
+    successor: Address
+    ready_at_ms: Millis
+    """From when on the successor is known to be better."""
+    reporters: Sequence[RunId]
+
+
+def leave_useless_master(s: Situation, master: Master, start: Start) -> Iterator[Event]:
+    """Hand over a master whose relay or disk has been unusable for `down-after-milliseconds`. The server has answered
+    all that time, so nothing is lost. The sentinels that find it so take turns, because the first may be unable to
+    lead."""
+    if (fault := _relay_fault(s, master) or _disk_fault(s, master)) is None:
         return
     # By then, all have told whether they find it so, and therefore know their turn.
-    first_ms = relay.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS)
+    first_ms = fault.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS)
     last_ms = max(master.changing_since_ms or 0, s.observations.masters[master.name].attempted_at_ms or 0)
     gap_ms = max(TWICE_MS, min(last_ms - first_ms, master.settings.failover_timeout_ms))  # each attempt pauses writes
-    ready_at_ms = max(first_ms, last_ms + gap_ms, relays.usable_at_ms(s, master, to))
-    turn = sorted(relays.reporters(s, master, master.address)).index(s.state.my_id)
+    ready_at_ms = max(first_ms, last_ms + gap_ms, fault.ready_at_ms)
+    turn = sorted(fault.reporters).index(s.state.my_id)
     if s.now_ms >= ready_at_ms + turn * RELAY_TURN_MS and not candidacy.is_led_elsewhere(s, master):
-        origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="the master's relay is unusable")
-        order = Switchover(to=to, until_ms=s.now_ms + s.limit_ms(master, LEAVE_MS), origin=origin)
+        origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason=fault.text)
+        order = Switchover(to=fault.successor, until_ms=s.now_ms + s.limit_ms(master, LEAVE_MS), origin=origin)
         yield from start(s, master, FailoverMode.COORDINATED, order)
+
+
+def _relay_fault(s: Situation, master: Master) -> _Fault | None:
+    relay = s.server(master).relay
+    if relay is None or not relay.is_failing or relay.answer is None or (to := relay_successor(s, master)) is None:
+        return None
+    ready_at_ms, reporters = relays.usable_at_ms(s, master, to), relays.reporters(s, master, master.address)
+    return _Fault("the master's relay is unusable", relay.since_ms, to, ready_at_ms, reporters)
+
+
+def _disk_fault(s: Situation, master: Master) -> _Fault | None:
+    since_ms = disks.useless_since_ms(s, master)
+    if since_ms is None or (to := disk_successor(s, master)) is None:
+        return None
+    return _Fault("the master's disk is slow", since_ms, to, 0, [s.state.my_id, *master.peers])
 
 
 def relay_successor(s: Situation, master: Master) -> Address | None:
     """The best replica with a usable relay, if the master's is unusable and a switchover could begin."""
-    if not relays.is_unusable(s, master, master.address) or pause_of(s, master) is not None:
+    if not relays.is_unusable(s, master, master.address):
+        return None
+    return _best_of(s, master, [one for one in master.replicas if relays.usable_at_ms(s, master, one) <= s.now_ms])
+
+
+def disk_successor(s: Situation, master: Master) -> Address | None:
+    """The best replica with a fast disk, if the master's is too slow and a switchover could begin."""
+    return None if disks.useless_since_ms(s, master) is None else _best_of(s, master, disks.fast_replicas(s, master))
+
+
+def _best_of(s: Situation, master: Master, usable: Collection[Address]) -> Address | None:
+    if pause_of(s, master) is not None:
         return None
     ranking = ranking_for(s, master, Purpose.SWITCHOVER)
-    ranked = filter(None, (ranking.best, *ranking.behind))
-    usable = (one for one in ranked if relays.usable_at_ms(s, master, one) <= s.now_ms)
-    linked = (one for one in usable if s.server(master, one).master_link_up)
+    ranked = (one for one in (ranking.best, *ranking.behind) if one is not None and one in usable)
+    linked = (one for one in ranked if s.server(master, one).master_link_up)
     return next((one for one in linked if next(switchover_blockers(s, master, one), None) is None), None)
 
 
@@ -172,7 +209,8 @@ def _has_restarted(observed: ServerObservation, drain: Known) -> bool:
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again whether a master can leave its machine, or a machine is back."""
     relay = s.server(master).relay
-    if master.failover is None and (_preferred(s, master) is not None or (relay is not None and relay.is_failing)):
+    has_fault = (relay is not None and relay.is_failing) or disks.useless_since_ms(s, master) is not None
+    if master.failover is None and (has_fault or _preferred(s, master) is not None):
         yield s.now_ms + LEAVE_LOOK_MS
     if s.state.standing and master.failover is None:
         if any(drain_of(s, address) is not None for address in (master.address, *master.replicas)):

@@ -72,12 +72,6 @@ def lower_quorum(reason: Reason, note: Note, s: Situation, master: Master, found
     return noted(reason, note, master=master.name, majority=majority(master.voters))
 
 
-def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
-    """Whether a sentinel that does not answer still says hello on the servers: it runs, and the line to it is cut."""
-    heard_at_ms, period_ms = s.opinion(master, run_id).hello_at_ms, s.state.timing.publish_period_ms
-    return heard_at_ms > s.peer(run_id).last_ok_at_ms + period_ms and s.now_ms - heard_at_ms < 3 * period_ms
-
-
 def forget(reason: Reason, s: Situation, master: Master, run_id: RunId, found: QuorumView) -> Reason:
     """The other sentinels suffice without it, so those that are left cannot be the ones that are partitioned."""
     suffice = found.majority_reached and reaches_majority(s, master)

@@ -24,7 +24,14 @@ def codes(*rows: Code) -> frozenset[str]:
 
 
 ROOTS: Final = LOGIN | codes(
-    Code.DATA_CONFLICT, Code.SAYS_MASTER, Code.CUT_LINK, Code.REACHES_NOBODY, Code.NAME_UNRESOLVED
+    Code.DATA_CONFLICT,
+    Code.SAYS_MASTER,
+    Code.CUT_LINK,
+    Code.REACHES_NOBODY,
+    Code.NAME_UNRESOLVED,
+    Code.HOSTS_LOST,
+    Code.DATA_DISK_FULL,
+    Code.SLOW_DISK,
 )
 """These come first: they lose writes now, or make healthy servers and sentinels look dead."""
 LIMITS: Final = codes(Code.MAXCLIENTS, Code.MAXMEMORY)
@@ -63,6 +70,9 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     fallback: str = ""
     """What to do if `step` is impossible. It says what can be lost."""
     fallback_command: str = ""
+    last_resort: str = ""
+    """What to do if hosts are lost for good. Only a person can know that."""
+    last_resort_command: str = ""
     details: tuple[Reason, ...] = ()
     """The other reasons. Only one that needs a repair of its own has a hint, and none does in an incident."""
     outage: bool = False

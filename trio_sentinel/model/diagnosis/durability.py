@@ -6,12 +6,14 @@ from collections.abc import Iterator
 from typing import Literal, TypeAlias
 
 from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers import connectivity, identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts, flushing
 from trio_sentinel.model.servers.durable import choice, fence, membership
+from trio_sentinel.model.servers.overrides import unconfirmed
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
@@ -36,8 +38,9 @@ Promise: TypeAlias = Literal["flushed", "last-seconds", "memory"]
 def promise(s: Situation, master: Master) -> Promise | None:
     """What confirmed writes survive (docs/durability.md), by the weakest server that has reported. None if none has, or
     without durable mode."""
-    servers = [s.server(master, one) for one in membership.members(master)] if s.confirmations(master) else []
-    if not (known := [one for one in servers if one.data is not None and one.durability.settings]):
+    is_durable = s.confirmations(master) and not unconfirmed(s, master)
+    servers = [s.server(master, one) for one in membership.members(master)] if is_durable else []
+    if not (known := [one for one in servers if one.data is not None and _has_reported(one)]):
         return None
     if any(profile_of(one).skips_transactions(one.users) for one in known):
         return "memory"
@@ -49,6 +52,12 @@ def promise(s: Situation, master: Master) -> Promise | None:
     return "last-seconds" if has_files and is_served else "memory"
 
 
+def _has_reported(observed: ServerObservation) -> bool:
+    """Whether the known settings are those of its present process. One that is loading is not asked."""
+    known = observed.durability
+    return bool(known.settings) and known.title_read_at_ms >= (observed.run_id_changed_at_ms or -1)
+
+
 def problems(s: Situation, master: Master) -> Iterator[Reason]:
     """What weakens the promise, or makes the master refuse writes."""
     replicas, at_master = s.confirmations(master), s.server(master)
@@ -56,7 +65,9 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
         return
     if s.is_healthy(master) and master.failover is None:
         count = at_master.durability.good_replicas
-        if count < replicas and fence.is_set(s, master, at_master):
+        if (lifted := unconfirmed(s, master)) is not None:
+            yield because(Code.UNCONFIRMED, origin=lifted.order.origin, needed=replicas)
+        elif count < replicas and fence.is_set(s, master, at_master):
             yield because(Code.NOT_WRITABLE, needed=replicas, count=count)
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
@@ -90,7 +101,7 @@ def _of_positions(s: Situation, master: Master) -> Iterator[Reason]:
 def _of_flushing(s: Situation, master: Master) -> Iterator[Reason]:
     """If no server flushes, that is a choice. The settings of a disconnected one may be out of date."""
     servers = (s.server(master, one) for one in membership.members(master))
-    known = [one for one in servers if one.command.open and one.durability.settings]
+    known = [one for one in servers if one.command.open and _has_reported(one)]
     # It has that note if its settings ask for flushing. The `serve` of 0.4.0 even reports that it flushes.
     early = [one for one in known if one.notes.flushing is not None and profile_of(one).acknowledges_early]
     if early:

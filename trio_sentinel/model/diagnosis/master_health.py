@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.decide import conflicts, liveness
+from trio_sentinel.model.decide import conflicts, liveness, switchover
 from trio_sentinel.model.diagnosis import advice, durability, limits, replication, slow_servers, votes
 from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, unresolved
-from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.diagnosis.steps import disk_problem, shown
 from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
@@ -19,7 +19,7 @@ from trio_sentinel.model.reasons.reason import (
     noted,
 )
 from trio_sentinel.model.reasons.wording import Note, Phrase
-from trio_sentinel.model.servers import identity, imports, overwrites
+from trio_sentinel.model.servers import disks, identity, imports, overwrites
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.problems import refusals
@@ -40,6 +40,7 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     if (slow := slow_servers.reason(s, master)) is not None:
         yield slow
     yield from _of_master(s, master)
+    yield from _of_disks(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
         yield from _keeps_its_data(s, master, replica)
@@ -53,6 +54,7 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     yield from replication.problems(s, master)
     yield from _stuck_leaders(s, master)
     yield from _of_addresses(s, master)
+    yield from votes.lost_hosts(s, master)
     yield from votes.no_spare(s, master, found)
 
 
@@ -75,6 +77,15 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.WRITERS_PAUSED, since=length(s.now_ms - held_since_ms))
     if not observed.refuses_login:  # else that is reported already, and the rest only follows from it
         yield from refusals(observed, master, Phrase.THE_MASTER())
+
+
+def _of_disks(s: Situation, master: Master) -> Iterator[Reason]:
+    for address in (master.address, *master.replicas):
+        yield from filter(None, [disk_problem(s, address)])
+        if fsync_ms := disks.fsync_ms(s.server(master, address)):
+            reason = because(Code.SLOW_DISK, address=shown(s.state, address), latency=f"{fsync_ms:,} ms")
+            to = switchover.disk_successor(s, master) if address == master.address else None
+            yield reason if to is None else noted(reason, Note.MOVES_TO, successor=shown(s.state, to))
 
 
 def _doubt(s: Situation, master: Master, code: Code, for_ms: Millis, limit_ms: Millis) -> Reason:
@@ -112,6 +123,7 @@ def _keeps_its_data(s: Situation, master: Master, replica: Replica) -> Iterator[
             Code.DATA_CONFLICT,
             address=shown(state, replica.address),
             why=found.value,
+            master=master.name,
             keys=f"{overwrites.application_keys(s.server(master, replica.address)) or 0:,}",
             master_keys=f"{overwrites.application_keys(s.server(master)) or 0:,}",
             host=state.named_host(replica.address.host),

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.diagnosis import advice, limits, replication
 from trio_sentinel.model.diagnosis.steps import bring_back, shown, with_step
 from trio_sentinel.model.observations import MOVES_KEPT, NEVER_SYNCED_MS, Opinion
-from trio_sentinel.model.peers import trust
+from trio_sentinel.model.peers import reach, trust
 from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
@@ -188,7 +188,7 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
             reason = replace(reason, hint="")  # the DNS lookup has the right one
         elif observed.ping_error:
             reason = with_error(reason, observed.ping_error)
-        elif advice.is_heard(s, master, peer.run_id):
+        elif reach.is_heard(s, master, peer.run_id):
             reason = noted(reason, Note.HELLOS_COME)
         else:
             reason = advice.forget(reason, s, master, peer.run_id, found)
@@ -199,7 +199,7 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
         yield because(Code.TWO_ADDRESSES)
     yield from refusals(observed, None)
     yield from _of_place(s, master, peer.address, Code.SENTINEL_ON_LOOPBACK)
-    is_silent = peer.s_down and not advice.is_heard(s, master, peer.run_id)  # then its last hello is out of date
+    is_silent = peer.s_down and not reach.is_heard(s, master, peer.run_id)  # then its last hello is out of date
     named = None if is_silent else master_named_by(master, opinion)
     if named is not None and not s.state.same_address(named, master.current_address):
         yield because(

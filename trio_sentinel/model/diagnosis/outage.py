@@ -26,7 +26,7 @@ from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.data.ranking import staleness
 from trio_sentinel.model.servers.data.waits import awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
-from trio_sentinel.model.servers.overrides import active, drain_of
+from trio_sentinel.model.servers.overrides import active, disk_fault, drain_of, has_lost_sentinels
 from trio_sentinel.model.servers.selection import Purpose, ranking_for
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -71,10 +71,18 @@ def look_elsewhere(s: Situation, master: Master, *, outage: bool) -> Diagnosis:
     missing = [shown(s.state, peer.address) for run_id, peer in master.peers.items() if run_id not in present]
     hosts = [peer.address.host for run_id, peer in master.peers.items() if run_id not in present]
     if nameless := [host for host in dict.fromkeys(hosts) if not s.state.ip(host)]:  # it has not tried the network
-        return from_dns(nameless, outage=outage)
-    return from_minority(
-        because(Code.PARTITIONED, usable=1 + len(present), voters=master.voters), missing, outage=outage
-    )
+        found = from_dns(nameless, outage=outage)
+    else:
+        cause = because(Code.PARTITIONED, usable=1 + len(present), voters=master.voters)
+        found = from_minority(cause, missing, outage=outage)
+    stopped = [one for one in membership.members(master) if s.server(master, one).durability.refuses_connections]
+    if rescue.is_offered(s, master, fenced=True):
+        last = step(Step.RESCUE_FENCED, master=master.name)
+    elif stopped and rescue.lacks_only_a_server(s, master):
+        last = joined([step(Step.START_SURVIVOR), steps.bring_back(s, master, stopped)])
+    else:
+        return found
+    return replace(found, last_resort=last.text, last_resort_command=last.command)
 
 
 def from_minority(cause: Reason, missing: Sequence[str], *, outage: bool) -> Diagnosis:
@@ -127,6 +135,8 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
         yield diagnosis(cause, _at_master(row, s, master))
     if Code.NOT_WRITABLE.code in problems and (cause := problems.get(Code.DATA_CONFLICT.code)):
         yield from_hint(cause)
+    if Code.NOT_WRITABLE.code in problems and (cause := problems.get(Code.DATA_DISK_FULL.code)):
+        yield from_hint(cause)
     if cause := problems.get(Code.NOT_WRITABLE.code):
         if slow_servers.are_awaited(s, master):
             yield diagnosis(problems[Code.SLOW_ROLE_CHANGE.code], step(Step.WAIT_FOR_DISK))
@@ -134,8 +144,10 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
             forget = step(Step.ELSE_FORGET_WITNESS, master=master.name, address=shown(s.state, missing[0]))
             yield diagnosis(cause, step(Step.START_WITNESS, sentinels=_listed(s, missing)), forget)
         count = profile_of(s.server(master)).good_replicas
-        fallback = _at_master(Step.LOWER_MIN_REPLICAS, s, master, count=count)
-        fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback
+        fallback: NextStep | None = _at_master(Step.LOWER_MIN_REPLICAS, s, master, count=count)
+        if s.confirmations(master):
+            is_offered = rescue.is_offered(s, master, fenced=True)
+            fallback = step(Step.RUN_UNCONFIRMED, master=master.name) if is_offered else None
         found = _get_replicas(s, master)
         yield diagnosis(cause, found, fallback if found.needs_operator else None)
     if cause := problems.get(Code.RELAY_UNUSABLE.code):
@@ -208,6 +220,8 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
         yield diagnosis(cause, _at_master(Step.FREE_SLOTS, s, master))
     if lasting and (cause := problems.get(Code.DATA_CONFLICT.code)):  # the master answers, with other data
         yield from_hint(cause)
+    if lasting and (cause := steps.disk_problem(s, master.address)) and observed.ping_error:
+        yield from_hint(cause)
     if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
     if master.peers or master.replicas:  # else the master is the only way to discover them
@@ -228,6 +242,8 @@ def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterat
     """Why no sentinel can be elected, although a majority is present."""
     missing = [shown(s.state, peer.address) for peer in master.peers.values() if silence.is_missing(s, peer)]
     too_few = _first(blockers, codes(Code.NO_QUORUM, Code.NO_MAJORITY, Code.QUORUM_TOO_HIGH))
+    if too_few and has_lost_sentinels(s, master) and rescue.is_offered(s, master):
+        yield diagnosis(too_few, step(Step.RESCUE, master=master.name))
     if too_few and missing and master.voters - len(missing) < master.votes_needed:
         yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)))
     if too_few and "majority" in too_few.fields:
@@ -246,7 +262,11 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     observed, resume = s.server(master), _resume(s, master)
     answering = choice.reachable(s, master)
     away = [one for one in membership.everyone(s, master) if one.port and one not in answering]
-    can_rescue = rescue.is_needed(s, master)
+    can_rescue = rescue.is_needed(s, master) and rescue.is_offered(s, master)
+    if _follows_outsider(s, master):
+        cause = because(Code.FOLLOWS_OUTSIDER, leader=observed.replicates_from)
+        repair = _at_master(Step.MONITOR_OR_DETACH, s, master, leader=observed.replicates_from, master=master.name)
+        return diagnosis(cause, repair)
     if (drain := _drain_in_the_way(s, master)) is not None:
         return diagnosis(cause, joined([step(Step.RETURN, machine=drain.machine), *resume]))
     if master.address in away and _comes_first(s, master, away):
@@ -276,6 +296,13 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     if master.role is Role.REPLICA and not master.replicas and not observed.master_link_up:
         return diagnosis(cause, _at_master(Step.DETACH, s, master, leader=observed.replicates_from))
     return from_hint(cause)
+
+
+def _follows_outsider(s: Situation, master: Master) -> bool:
+    """Whether the master answers, and copies a server that is no member. No replica would change that."""
+    observed = s.server(master)
+    is_copying = master.role is Role.REPLICA and observed.command.open and (observed.master_link_up or observed.syncing)
+    return is_copying and not any(s.follows(observed, one) for one in master.replicas)
 
 
 def _comes_first(s: Situation, master: Master, away: Sequence[Address]) -> bool:
@@ -322,7 +349,7 @@ def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
         return None
     undrained = replace(s, state=replace(s.state, standing=others))
     best = ranking_for(undrained, master, Purpose.AUTOMATIC).best or rescue.best(undrained, master)
-    known = None if best is None else drain_of(s, best)
+    known = None if best is None or disk_fault(s, best) else drain_of(s, best)
     return known.order.what if known is not None and isinstance(known.order.what, Drain) else None
 
 
@@ -336,7 +363,7 @@ def _listed(s: Situation, servers: Sequence[Address]) -> str:
     return listed([shown(s.state, one) for one in sorted(servers)])
 
 
-def _at_master(row: Step, s: Situation, master: Master, **fields: object) -> NextStep:
+def _at_master(row: Step, s: Situation, master: Master, /, **fields: object) -> NextStep:
     return step(row, host=s.state.named_host(master.address.host), port=master.address.port, **fields)
 
 

@@ -9,10 +9,12 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.peers import reach
-from trio_sentinel.model.reasons.reason import Reason, hint_about, listed, noted
+from trio_sentinel.model.reasons.reason import Code, Reason, because, hint_about, listed, noted
 from trio_sentinel.model.reasons.wording import ATTACH, Note, Step
+from trio_sentinel.model.records.override_kinds import DiskFault
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.durable import holders
+from trio_sentinel.model.servers.overrides import disk_fault
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
@@ -24,8 +26,8 @@ NEEDS_NOBODY: Final = frozenset(
 )
 REFUSED_WITHIN_MS: Final = 500
 """A host that is up refuses a connection sooner."""
-INSTALLED: Final = b"config_file:/var/lib/trio-sentinel-server/"
-"""In the INFO of a server that ``init`` has installed."""
+INSTALLED: Final = b"/var/lib/trio-sentinel-server/"
+"""In the path of the configuration file of a server that ``init`` has installed."""
 
 
 class NextStep(Struct, frozen=True):
@@ -86,6 +88,8 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     observed = s.observations.servers.get((master.name, address))
     if observed is None:  # only another sentinel knows it
         return Step.START_HOST, ""
+    if (disk := disk_problem(s, address)) is not None:
+        return Step.REPAIR_DISK, f"{disk.text}. {disk.hint}"
     if not s.state.ip(address.host):
         return Step.FIX_DNS, ""
     if not observed.command.open and holders.has_answered_a_peer(s, master, observed):
@@ -108,6 +112,14 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
         return Step.WAIT_FOR_SERVER, ""
     has_accepted = observed.command.open and (observed.command.opened_at_ms or 0) > observed.last_ok_at_ms
     return Step.WAKE_SERVER if has_accepted or _is_up(s, master, address.host) else Step.START_HOST, ""
+
+
+def disk_problem(s: Situation, address: Address) -> Reason | None:
+    """That the disk of a server takes no writes."""
+    if not s.state.standing or (fault := disk_fault(s, address)) is None:
+        return None
+    row = Code.DATA_DISK_FULL if fault is DiskFault.FULL else Code.DATA_DISK_READ_ONLY
+    return because(row, address=shown(s.state, address), host=s.state.named_host(address.host))
 
 
 def loading_left_ms(s: Situation, master: Master) -> Millis:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model.decide import election
+from trio_sentinel.model.decide.member_expiry import full_size
 from trio_sentinel.model.diagnosis import advice
 from trio_sentinel.model.diagnosis.members import is_unproven
 from trio_sentinel.model.diagnosis.quorum import Fit, fit
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.majorities import majority
-from trio_sentinel.model.peers import silence
+from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
@@ -20,6 +21,7 @@ from trio_sentinel.model.reasons.reason import (
     noted,
 )
 from trio_sentinel.model.reasons.wording import Note, Phrase
+from trio_sentinel.model.servers.overrides import has_lost_sentinels, vacant_places
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -75,11 +77,19 @@ def no_spare(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     elif any(one.run_id in down for one in s.observations.strangers.values()):
         yield noted(reason, Note.COMPARE_SECRETS)
     elif down or "unproven" in reason.fields:
-        yield noted(reason, Note.THEY_RUN if all(advice.is_heard(s, master, one) for one in down) else Note.START_THEM)
+        yield noted(reason, Note.THEY_RUN if all(reach.is_heard(s, master, one) for one in down) else Note.START_THEM)
     elif fit(master.settings.quorum, master.voters) is Fit.ABOVE_MAJORITY:
         yield advice.lower_quorum(reason, Note.LOWER_QUORUM, s, master, found)
     else:
         yield reason
+
+
+def lost_hosts(s: Situation, master: Master) -> Iterator[Reason]:
+    """That sentinels which an operator has removed are not replaced yet."""
+    if master.voters >= (size := full_size(master)) or not has_lost_sentinels(s, master):
+        return
+    hosts = {s.state.named_host(one.host) for one in vacant_places(s.state, master)}
+    yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=listed(sorted(hosts)) or Phrase.LOST_HOSTS())
 
 
 def _unauthenticated_peers(s: Situation, master: Master) -> list[str]:

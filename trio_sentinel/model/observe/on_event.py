@@ -23,7 +23,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, pace
-from trio_sentinel.model.observe.history import lineage
+from trio_sentinel.model.observe.history import lineage, proofs
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
 from trio_sentinel.model.peers import candidacy
@@ -392,6 +392,8 @@ def _replica_selected(s: Situation, event: e.ReplicaSelected) -> Iterator[Effect
     master = s.state.masters[event.subject.master]
     s.observations.masters[master.name].unaccounted_epoch = master.leader_epoch
     _note_rescue(s, master)
+    if master.failover is not None:
+        proofs.note_choice(s, master, event.address, master.failover.epoch, event.doubt)
     if event.preferred is not None:
         s.observations.masters[event.subject.master].preferred = event.address, event.preferred
     return iter(())
@@ -500,6 +502,7 @@ def _master_reinstated(s: Situation, event: e.MasterReinstated | e.ConfigEpochAd
         observed.restart, s.observations.masters[master.name].followed_at_ms = None, s.now_ms
         make_hellos_due(s, master.name)
         if isinstance(event, e.MasterReinstated):
+            proofs.note_choice(s, master, master.address, event.epoch, event.doubt)
             expect_info(s, master.name, master.address)
         else:
             observed.identified = False  # its last INFO is from before the election
@@ -511,6 +514,8 @@ def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
     known = s.observations.servers[event.subject.master, event.address].durability
     set_at_ms = known.settings_set_at_ms
     again = set_at_ms is not None and known.seen_at_ms <= set_at_ms > s.now_ms - fence.DISPUTED_MS
+    before, known.set_to = known.set_to, dict(event.settings).get(fence.REQUIRED, "")
+    again = again and before == known.set_to  # else it is this sentinel that wants another value
     known.changed_to = known.settings[fence.REQUIRED] if again and not known.settings_error else ""
     known.settings_are_current, known.settings_set_at_ms, known.settings_asked_at_ms = False, s.now_ms, s.now_ms
     known.settings_error, known.logged_error = "", known.logged_error if event.repeated else ""

@@ -23,6 +23,12 @@ def reachable(s: Situation, master: Master) -> list[RunId]:
     return [run_id for run_id, peer in master.peers.items() if not peer.s_down and is_reachable(s, run_id)]
 
 
+def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
+    """Whether a sentinel that does not answer still says hello on the servers: it runs, and the line to it is cut."""
+    heard_at_ms, period_ms = s.opinion(master, run_id).hello_at_ms, s.state.timing.publish_period_ms
+    return heard_at_ms > s.peer(run_id).last_ok_at_ms + period_ms and s.now_ms - heard_at_ms < 3 * period_ms
+
+
 def minority(master: Master, present: Collection[RunId]) -> Reason | None:
     """A reason if the sentinels that are not `present` could elect a leader. Exactly half of them cannot."""
     missing = [str(peer.address) for run_id, peer in master.peers.items() if run_id not in present]

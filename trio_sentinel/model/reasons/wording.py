@@ -146,11 +146,23 @@ class Code(enum.Enum):
         "{usable} of {voters} sentinels are reachable, and a switchover needs {needed} votes")
     TOO_FEW_TO_FORGET = ("no-majority/forget",
         "Only {usable} of {voters} sentinels are reachable, so this host may be in a minority partition",
-        "If the others are powered off and will stay off, add --fenced (docs/zones.md)")
+        "If the others are powered off and will stay off, add --fenced")
     IN_MINORITY = ("no-majority/command",
         "This sentinel is in a minority: it reaches {usable} of {voters} sentinels, including itself. No answer from "
         "{sentinels}",
         "Send the command to another sentinel, or bring the missing ones back")
+    HALF_TO_RESCUE = ("no-majority/rescue",
+        "This sentinel reaches {usable} of {voters} sentinels, including itself. That is too few to elect a leader",
+        "Bring the missing ones back")
+    NOT_YET_LOST = ("not-fenced",
+        "These sentinels are not marked as down yet: {sentinels}", "Repeat the command in a moment")
+    NOT_FENCED = ("not-fenced/alive",
+        "{hosts} cannot be off: a server or sentinel still answers from there",
+        "Start the sentinels there, or repair the network. To continue without those hosts, power them off first")
+    HOSTS_LOST = ("hosts-lost",
+        "Lost sentinels were removed, and only {voters} of {size} are left",
+        "Set up {hosts} again on empty disks, or add new hosts. With init, run install.sh from each host's folder. Do "
+        "not start them with their old state: that can cause a split brain")
     NO_QUORUM = ("no-quorum",
         "{usable} of {voters} sentinels could agree, and the quorum is {quorum}", "Start the missing sentinels")
     QUORUM_TOO_HIGH = ("quorum-too-high",
@@ -166,7 +178,8 @@ class Code(enum.Enum):
         "It is down: no valid reply for {silent}", "Restart it, or repair the network to it")
     SENTINEL_UNPROVEN = ("sentinel-unproven",
         "It has not authenticated with the shared secret, so it is ignored",
-        "Set the shared secret under [peers] in its sentinel.toml")
+        "If its host was just rebuilt, its new ID is accepted within seconds. Otherwise set the shared secret under "
+        "[peers] in its sentinel.toml")
     PROOF_REFUSED = ("sentinel-unproven/refused", "{who} failed peer authentication: {error}")
     COPIED_ID = ("copied-id",
         "The sentinels at {here} and {address} have the same id: together they have one vote",
@@ -189,6 +202,8 @@ class Code(enum.Enum):
         "The master's host has acknowledged no packet for {since}",
         "Check whether the host is up. If the network was only interrupted, raise host_after")
     MASTER_IS_REPLICA = ("master-is-replica", "The master has reported the replica role for {since}", "")
+    FOLLOWS_OUTSIDER = ("master-is-replica/outsider",
+        "The master was made a replica of {leader}, which is not monitored", "")
     MIGRATING = ("master-is-replica/migration",
         "The master replicates from {leader}, which is not monitored. It accepts no writes", "")
     FIRST_COPY = ("master-is-replica/first-copy",
@@ -231,21 +246,36 @@ class Code(enum.Enum):
     NEVER_REACHED = ("not-agreed/unreached",
         _SEE_AS_DOWN + ", and {needed} must agree, because this one has never reached it")
     TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _SEE_AS_DOWN + ", and {needed} must agree")
+    TOO_FEW_VOTERS = ("not-agreed/voters",
+        "{usable} of {voters} sentinels are reachable, and a rescue needs {needed} votes",
+        "Start the other sentinels. If their hosts are lost for good, run the command with --fenced on a host that has "
+        "kept its state")
     NOT_RESTORED = ("not-restored",
         "The backup on {address} was not restored, because {why}",
         "See the log of serve there, and repeat the restore. Deleting restore.rdb.ignored ends this warning")
     DATA_CONFLICT = ("data-conflict",
         "{address} is not attached, because that would erase its data, and the master's data {why}",
-        "Choose which data to keep. The number of keys is {keys} there, and {master_keys} on the master. To give up "
-        "the master's data, send {address} SAVE, and restore its dump.rdb on the master (docs/backup.md). That "
-        "replaces the data of all servers, so first check each host: it may have one that no sentinel knows. "
-        "Afterwards, restart those that stay detached. To erase {address} instead: " + ATTACH)
+        "Choose which data to keep. The number of keys is {keys} there, and {master_keys} on the master. Check each "
+        "host first: it may have a server that no sentinel knows. To replace the data of all servers with that of "
+        "{address}, run trio-sentinel pause {master} --for 1h, send {address} SAVE, copy its dump.rdb to restore.rdb "
+        "in the master's data directory, and restart the master. Then run trio-sentinel resume {master}, and restart "
+        "the servers that stay detached. To erase {address} instead: " + ATTACH)
     NEW_DEPLOYMENT = ("data-conflict/new-deployment",
         "The sentinels {sentinels} have begun a new deployment, and their master {rival} does not have the data of "
         "{address}",
         "Send {address} SAVE, and copy its dump.rdb to another host. Then reinstall its host without its data and its "
         "sentinel's state, so that it joins the others. After that, choose which data to keep. To give up the new "
-        "data, restore the dump on the master (docs/backup.md), which replaces the data of all servers")
+        "data on all servers, run trio-sentinel pause {master} --for 1h, copy the dump to restore.rdb in the master's "
+        "data directory, restart the master, and run trio-sentinel resume {master}")
+    DATA_DISK_FULL = ("data-disk",
+        "The data disk of {address} is full",
+        "Free space on that disk, or enlarge it. The server then goes on by itself")
+    DATA_DISK_READ_ONLY = ("data-disk/read-only",
+        "The data disk of {address} is read-only",
+        "Look for I/O errors in the kernel log of {host}, and repair or replace that disk")
+    SLOW_DISK = ("slow-disk",
+        "The data disk of {address} is slow: an fsync takes {latency}, and each write that it stores waits for one",
+        "Check the load and the health of that disk")
     CUTOVER_UNVERIFIED = ("cutover-unverified",
         "A cutover from {source} was not finished. That server may be fenced, and the master may lack its last writes",
         "For the state of the import and the next step: trio-sentinel import {master} {source} --check")
@@ -439,6 +469,7 @@ class Code(enum.Enum):
     LAGGING = ("lagging",
         "It is {lag} behind the master: a failover would lose these writes, and a switchover has to wait for them",
         "Check the load of the replica and the network between the two")
+    DURABLE_LAGGING = ("lagging/durable", "It is {lag} behind the master, and a switchover to it has to wait for that")
     RESYNC_LOOP = ("resync-loop",
         "The master has begun {count} full resynchronisations in the last {period}, and a replica still has no link",
         "Check that replica's log. Common causes are an older version, a full disk, repl-timeout, and "
@@ -546,6 +577,9 @@ class Code(enum.Enum):
         "Start or reconnect a replica")
     TOO_FEW_REPLICAS = ("not-writable/own",
         "The master refuses writes (NOREPLICAS): min-replicas-to-write requires more replicas than the {count} in sync")
+    UNCONFIRMED = ("unconfirmed-writes",
+        "The master accepts writes without confirmation, {origin}. If it fails, they are lost",
+        "Start or rebuild a replica. Durable mode resumes by itself when {needed} are in sync")
     NO_SPARE_REPLICA = ("no-spare-replica",
         "The master has only as many replicas as durable mode requires ({needed}). Losing any server stops writes",
         "Add a replica, or repair one that is down")
@@ -603,6 +637,8 @@ class Code(enum.Enum):
     NOT_NEEDED = ("not-needed", "The master answers", "See: trio-sentinel explain {master}")
     NOT_DOWN_YET = ("not-needed/replica", "The master reports the replica role, and is not marked as down yet")
     CAN_CHOOSE = ("not-needed/choice", "The sentinels can choose a replica by themselves")
+    CAN_CHOOSE_LATER = ("not-needed/paused",
+        "A replica is eligible, but failover is paused", "End the pause: trio-sentinel resume {master}")
     ONLY_DATA = ("not-needed/data", "No replica has data, but the demoted server at {address} does")
 
     # ---- What a running failover waits for
@@ -652,11 +688,21 @@ class Code(enum.Enum):
     ACTIVE_DRAIN = ("drained/listed",
         "{override}, until {until}, set {origin}",
         "It ends when a server there restarts, or with: trio-sentinel return {name}")
+    DISK_DRAIN = ("drained/disk", "{override}, set {origin}", "It ends by itself when that disk works again")
 
     # ---- What `status` and `explain` find by comparing the sentinels
     QUORUMS_DIFFER = ("quorums-differ",
         "The sentinels have different quorums: {quorums}",
         "Set the same quorum on every sentinel: SENTINEL SET {master} quorum NUMBER")
+    SPLIT_BRAIN = ("split-brain",
+        "{count} servers accept writes as the master (split brain): {masters}",
+        "Stop the writers, back up each of these servers, and choose one. Send the other servers REPLICAOF with its "
+        "address, which erases their data. Send their sentinels SENTINEL REMOVE {master}, and SENTINEL MONITOR with "
+        "that address")
+    PARTITIONED_MASTERS = ("split-brain/partition",
+        "{count} servers accept writes as the master (split brain): {masters}",
+        "Repair the network between these hosts. The sentinels then demote the replaced master, and its latest writes "
+        "are lost. Until then, keep the clients away from it")
     CUT_LINK = ("cut-link",
         "The sentinel {sentinel} cannot reach {places}. Others can",
         "If this persists, check for a firewall between them")
@@ -980,6 +1026,7 @@ class Note(enum.Enum):
     REPLICA_TAKES_OVER = ("{text}",
         "An in-sync replica takes over after down-after-milliseconds, unless loading is nearly finished or failovers "
         "are paused")
+    MOVES_TO = ("{text}", "{hint}. If it stays slow, the sentinels switch over to {successor}")
     RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
     MONITOR_ANEW = ("{text}",
         "If the master is lost, run REPLICAOF NO ONE on the best replica. Then, on each sentinel, run SENTINEL REMOVE "
@@ -987,6 +1034,10 @@ class Note(enum.Enum):
     ALL_REPLICAS = ("All servers are replicas, so there is no master. {text}",)
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
+    ELSE_FENCED = ("{text}",
+        "{hint}. If their hosts are lost for good, and you have made sure that they are off: trio-sentinel rescue "
+        "{master} --fenced")
+    OR_FORCED = ("{text}", "{hint}. On the same condition, SENTINEL FAILOVER {master} promotes a replica without votes")
     OR_RESCUE = ("{text}", "{hint}. To fail over now and accept data loss: trio-sentinel rescue {master}")
     RESTORE_FIRST = ("{text}", "Do not resume yet. {backup}. {remedy}")
     END_IMPORT = ("{text}",
@@ -1075,6 +1126,7 @@ class Step(enum.Enum):
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
     WAKE_SERVER = ("Check the log, load, disk and firewall of {servers}: the host is up, so the server may hang",)
     OPEN_FIREWALL = ("Check the firewall of {servers}: other sentinels get answers from there, and this one does not",)
+    REPAIR_DISK = ("{remedy}",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
@@ -1133,7 +1185,19 @@ class Step(enum.Enum):
     ELSE_START_MASTER = (
         "If that is impossible, bring back the master {address}. This can lose writes: if it restarts empty or with "
         "older data, returning replicas copy that",)
-    RUN_UNCONFIRMED = ('If that is impossible, see "Running without enough replicas" in docs/durability.md',)
+    RUN_UNCONFIRMED = (
+        "If those servers are lost for good, and you have made sure that they are off, accept unconfirmed writes. "
+        "This can lose writes: all of those, if the master fails",
+        "trio-sentinel rescue {master} --fenced")
+    RESCUE_FENCED = (
+        "If those hosts are lost for good, and you have made sure that they are off, continue without them. This can "
+        "lose writes, even confirmed ones, and causes a split brain if they still run. To see what it would do",
+        "trio-sentinel rescue {master} --fenced --plan")
+    START_SURVIVOR = ("If those hosts are lost for good, status can offer a rescue once a surviving server runs",)
+    MONITOR_OR_DETACH = (
+        "Check who made it a replica. If {leader} should be the master, send each sentinel SENTINEL REMOVE {master}, "
+        "and SENTINEL MONITOR with that address. Otherwise make this server the master again",
+        "redis-cli -h {host} -p {port} REPLICAOF NO ONE")
     FINISH_IMPORT = (
         "If this is not a migration, monitor {leader} instead. Otherwise, when you are ready to move the clients",
         "trio-sentinel import {master} {leader} --finish")
@@ -1270,6 +1334,8 @@ class Phrase(_Words):
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
     PAIR = "{one} and {other}"
     QUORUM_OF = "{quorum} for {sentinels}"
+    LOST_HOSTS = "the lost hosts"
+    MASTER_OF = "{address} for the sentinel {sentinels}"
     NO_REPLICAS = "no replicas"
     LOADING_LEFT = "{step} (loading needs about {left} more)"
 

@@ -61,8 +61,6 @@ class Holding(Struct, eq=False, kw_only=True):
     run_id: str | None
     reached_at_ms: Millis
     """When it first reported this offset."""
-    started_at_ms: Millis = 0
-    """When the process started that first reported it."""
     left_at_ms: Millis | None = None
     """When it first reported another replication ID or process."""
     wrote: bool = False
@@ -92,8 +90,6 @@ class Holding(Struct, eq=False, kw_only=True):
     """Whether a replica was in sync then; None if none has reported."""
     file_of: str | None = None
     """If it has nothing under this ID but its append-only file: the ID under which that file was written."""
-    imported_from: str = ""
-    """The outside server that wrote this ID, if it came with an import."""
     is_intact: bool = False
     """Durable mode: whether it had every write that it may have confirmed."""
 
@@ -212,12 +208,8 @@ class Loss(Struct, frozen=True, kw_only=True):
             return f"unknown, because {self.why}"
         if self.verdict == "possible":
             return f"possibly none, at most {counted(self.commands, 'deletion') if self.commands else stream}"
-        if self.commands:
-            commands = counted(self.commands, "command")
-            return f"exactly {commands}" if self.exact else f"at least {commands}; {self.why}"
-        if self.exact:
-            return f"some, at most {stream}"
-        return f"some, in at least {stream} of replication stream; {self.why}" if self.bytes else f"some; {self.why}"
+        commands = counted(self.commands or 0, "command")
+        return f"exactly {commands}" if self.exact else f"at least {commands}; {self.why}"
 
     @property
     def summary(self) -> str:

@@ -12,9 +12,10 @@ the file of each sentinel keeps them.
 
 from __future__ import annotations
 
+import enum
 from typing import ClassVar, Final, TypeAlias
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from trio_sentinel.model.values import Address, Millis, Origin, RunId
 
@@ -70,7 +71,23 @@ class Drain(Struct, frozen=True, kw_only=True, tag="drain"):
         return f"drain {self.machine}"
 
 
-What: TypeAlias = Pause | Forget | Drain
+class DiskFault(enum.StrEnum):
+    """The reasons with which ``serve`` drains its own server. Sentinels of all versions store and show the text."""
+
+    FULL = "its data disk is full"
+    READ_ONLY = "its data disk is read-only"
+
+
+class Unconfirmed(Struct, frozen=True, kw_only=True, tag="unconfirmed"):
+    """A durable master accepts writes without confirmation, until it has W replicas again."""
+
+    master: str
+
+    def __str__(self) -> str:
+        return f"unconfirmed writes to {self.master}"
+
+
+What: TypeAlias = Pause | Forget | Drain | Unconfirmed
 """All kinds. Two orders of which this is equal are about the same thing: one replaces the other."""
 
 
@@ -88,6 +105,8 @@ class StandingOrder(Struct, frozen=True, kw_only=True):
     origin: Origin = Origin()
     over: bool = False
     """It was taken back. `origin` says by whom."""
+    place: Address | UnsetType = UNSET
+    """Where a forgotten sentinel was. Its replacement may come to the same address, with another ID."""
 
     @property
     def rank(self) -> tuple[Millis, RunId]:

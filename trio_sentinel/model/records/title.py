@@ -11,6 +11,7 @@
 | ``flushes`` | ``serve`` | at a start, and when the settings change | at the next start |
 | ``applied`` | ``serve`` | when the server is detached | at the next start |
 | ``provenance`` | ``serve`` | at a start, a promotion, and from a new master | at the next start |
+| ``slow-disk`` | ``serve`` | when an fsync takes long | when it is fast again, or at the next start |
 | ``unfenced`` | a sentinel | with the first fence | with the fence |
 | ``before-import`` | ``import`` | when the copy begins | when the import ends |
 | ``migration`` | ``import`` | at each step | never |
@@ -73,6 +74,13 @@ class Migration(NamedTuple):
         return note if note == last else note._replace(serial=note.serial + 1)
 
 
+class SlowDisk(NamedTuple):
+    """How long an fsync takes for the process that was started then."""
+
+    started_at_s: int
+    fsync_ms: int
+
+
 class Title(Struct, frozen=True):
     """A title and its notes; None stands for an absent note. To change one, `parse`, ``replace`` and `render`."""
 
@@ -96,6 +104,7 @@ class Title(Struct, frozen=True):
     before_import: str | None = None
     """The operator's own values of the settings that ``import`` has changed, as a URL query."""
     migration: Migration | None = None
+    slow_disk: SlowDisk | None = None
 
     @staticmethod
     @lru_cache(maxsize=1024)  # the rules read each server's title whenever they run
@@ -178,6 +187,7 @@ _POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N}
 _APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}(?:{_REPLICATED})?"
 _FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
 _PROVENANCE: Final = f"{_N}:{_N}:([0-9a-f]{{0,256}})(,settled)?(,replaces)?,started={_N}"
+_SLOW_DISK: Final = f"{_N},started={_N}"
 _MIGRATION: Final = rf"{_N},({'|'.join(Stage)}),([^\s,]+),{_N},(\w*)"
 _PROCESS_CHARS: Final = 8
 _NOTED: Final = attrgetter("noted_at_s")
@@ -244,6 +254,14 @@ def _render_provenance(note: ProvenanceNote) -> str:
     return f"{deployment}:{epoch}:{promotions}{flags},started={note.started_at_s}"
 
 
+def _parse_slow_disk(fsync_ms: str, started_at_s: str) -> SlowDisk:
+    return SlowDisk(int(started_at_s), int(fsync_ms))
+
+
+def _render_slow_disk(note: SlowDisk) -> str:
+    return f"{note.fsync_ms},started={note.started_at_s}"
+
+
 def _parse_migration(serial: str, stage: str, source: str, replicas: str, fenced: str) -> Migration:
     return Migration(int(serial), Stage(stage), source, int(replicas), fenced)
 
@@ -262,6 +280,7 @@ NOTES: Final = (
     Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing, _STARTED),
     Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
     Note("provenance", "provenance", Lifetime.PROCESS, _PROVENANCE, _parse_provenance, _render_provenance, _STARTED),
+    Note("slow-disk", "slow_disk", Lifetime.PROCESS, _SLOW_DISK, _parse_slow_disk, _render_slow_disk, _STARTED),
     Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
     Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),
     Note("migration", "migration", Lifetime.UNTIL_REMOVED, _MIGRATION, _parse_migration, _render_migration),

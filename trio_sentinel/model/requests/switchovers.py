@@ -63,12 +63,14 @@ class Switchovers:
         self._s = s
         self._moves: dict[str, _Move] = {}
 
-    def begin(self, asked: SwitchoverAsked) -> Iterator[Answer]:
-        """The order was accepted. It replaces one that waits for its retry."""
+    def begin(self, asked: SwitchoverAsked, *, deferred: Switchover | None = None) -> Iterator[Answer]:
+        """The order was accepted. It replaces one that waits for its retry. One that is `deferred` has no attempt yet,
+        because another sentinel leads one that may fulfil it."""
         if (earlier := self._moves.get(asked.name)) is not None:
             yield self._fail(asked.name, earlier, "a later request has replaced it. For details: trio-sentinel status")
         old = self._s.state.masters[asked.name].address
-        self._moves[asked.name] = _Move(asked, self._shown(old), self._s.now_ms, order=self._order(asked.name))
+        order, again_at_ms = (self._order(asked.name), None) if deferred is None else (deferred, self._s.now_ms)
+        self._moves[asked.name] = _Move(asked, self._shown(old), self._s.now_ms, order=order, again_at_ms=again_at_ms)
 
     def _order(self, name: str) -> Switchover | None:
         running = self._s.state.masters[name].failover

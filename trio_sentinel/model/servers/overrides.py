@@ -4,13 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from trio_sentinel.model.events import StandingOrderEnded
-from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, REMEMBERED_MS, Drain, Forget, Known, Pause, What
+from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
+from trio_sentinel.model.records.override_kinds import (
+    MAX_LENGTH_MS,
+    MAX_ORDERS,
+    REMEMBERED_MS,
+    DiskFault,
+    Drain,
+    Forget,
+    Known,
+    Pause,
+    StandingOrder,
+    Unconfirmed,
+    What,
+)
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Origin, RunId
+from trio_sentinel.model.state import Master, SentinelState
+from trio_sentinel.model.values import Address, Millis, Origin, RunId
 
 
 def active(s: Situation, what: What) -> Known | None:
@@ -26,6 +39,60 @@ def active_as(s: Situation, what: What) -> list[Known]:
         drains = (one for one in s.state.standing if isinstance(one, Drain))
         same = [one for one in drains if one.port == what.port and s.state.same_host(one.host, what.host)]
     return [known for one in same if (known := active(s, one)) is not None]
+
+
+def take(s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis) -> Iterator[Event]:
+    """Set an override that has been checked."""
+    return taken(s, new_order(s, what, origin, wall_ms, length_ms), s.now_ms + length_ms)
+
+
+def new_order(
+    s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis, *, over: bool = False
+) -> StandingOrder:
+    """An override that outranks the one which it replaces."""
+    known = s.state.standing.get(what)
+    return StandingOrder(
+        what=what,
+        given_at_ms=wall_ms if known is None else max(wall_ms, known.order.given_at_ms + 1),
+        by=s.state.my_id,
+        until_ms=wall_ms + length_ms,
+        length_ms=length_ms,
+        origin=origin,
+        over=over,
+        place=place_of(s.state, what),
+    )
+
+
+def place_of(state: SentinelState, what: What) -> Address | UnsetType:
+    """See `StandingOrder.place`."""
+    if not isinstance(what, Forget) or what.sentinel is None or what.master not in state.masters:
+        return UNSET
+    if (peer := state.masters[what.master].peers.get(what.sentinel)) is not None:
+        return peer.address
+    return state.standing[what].order.place if what in state.standing else UNSET
+
+
+def vacant_places(state: SentinelState, master: Master) -> dict[Address, Forget]:
+    """The addresses of the sentinels that an operator has removed, at which no other is known yet."""
+    orders = (one.order for one in state.standing.values() if one.order.what.master == master.name)
+    found = {one.place: one.what for one in orders if one.place and isinstance(one.what, Forget) and not one.over}
+    return {
+        at: what
+        for at, what in found.items()
+        if not any(state.same_address(at, one.address) for one in master.peers.values())
+    }
+
+
+def taken(s: Situation, order: StandingOrder, ends_at_ms: Millis) -> Iterator[Event]:
+    """Record an override or its end. Nothing follows if there is no room for it."""
+    standing = s.state.standing
+    if order.what not in standing and len(standing) >= MAX_ORDERS:
+        over = [known for known in standing.values() if known.order.over]
+        if not over:
+            return
+        yield StandingOrderExpired(order=min(over, key=lambda known: known.ends_at_ms).order)
+    known = Known(order, s.now_ms, ends_at_ms)
+    yield StandingOrderEnded(known=known) if order.over else StandingOrderTaken(known=known, at_ms=s.now_ms)
 
 
 def end_override(s: Situation, known: Known, why: str) -> StandingOrderEnded:
@@ -74,6 +141,13 @@ def drain_of(s: Situation, address: Address) -> Known | None:
     return None
 
 
+def disk_fault(s: Situation, address: Address) -> DiskFault | None:
+    """What ``serve`` has reported about the disk of the server at `address`."""
+    drains = (what for what in s.state.standing if isinstance(what, Drain) and what.port and is_on(s, address, what))
+    reasons = (known.order.origin.reason for what in drains if (known := active(s, what)) is not None)
+    return next((DiskFault(reason) for reason in reasons if reason in DiskFault), None)
+
+
 def is_on(s: Situation, address: Address, what: Drain) -> bool:
     """Whether a drain covers the server at `address`."""
     return what.port in (0, address.port) and s.state.same_host(what.host, address.host)
@@ -106,3 +180,13 @@ def forgets_replica(s: Situation, master: Master, address: Address) -> Known | N
 def forgets_sentinel(s: Situation, master: str, run_id: RunId) -> Known | None:
     """The active override that forgets a sentinel."""
     return active(s, Forget(master=master, sentinel=run_id)) if s.state.standing else None
+
+
+def has_lost_sentinels(s: Situation, master: Master) -> bool:
+    """Whether an operator has recently removed a sentinel from the vote."""
+    return any(what.sentinel not in (None, *master.peers) for _, what in forgotten(s, master.name))
+
+
+def unconfirmed(s: Situation, master: Master) -> Known | None:
+    """The active override that lets a durable master accept writes without its replicas."""
+    return active(s, Unconfirmed(master=master.name)) if s.state.standing else None

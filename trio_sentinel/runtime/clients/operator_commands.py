@@ -62,10 +62,10 @@ def _log_warnings(session: Session, asked: _Asked) -> None:
 def _plan_after_majority_check(session: Session, asked: _Asked) -> Reply:
     """A sentinel in a minority refuses a plan as it refuses the command."""
     model = session.context.model
-    if isinstance(asked, SwitchoverAsked):
-        names: tuple[str, ...] = (asked.name,)
-    elif isinstance(asked, StandingOrderAsked) and asked.fenced:
-        names = ()
+    if not isinstance(asked, StandingOrderEndAsked) and asked.fenced:
+        names: tuple[str, ...] = ()
+    elif isinstance(asked, SwitchoverAsked):
+        names = (asked.name,)
     else:
         s = situation_at(model.state, model.observations, model.now_ms())
         names = tuple(master.name for master in reach.concerned(s, asked.what))
@@ -92,7 +92,7 @@ def _plan(session: Session, asked: _Asked) -> object:
         if (master := state.masters.get(asked.name)) is None:
             return Refusal.NO_SUCH_MASTER  # it was removed during the majority check
         if asked.rescue:
-            return plan_of_rescue(state, observations, master, now_ms)
+            return plan_of_rescue(state, observations, master, now_ms, fenced=asked.fenced)
         return plan_of(state, observations, master, now_ms, asked.to, asked.zone, force=asked.force)
     s = situation_at(state, observations, now_ms)
     found = give(s, asked) if isinstance(asked, StandingOrderAsked) else take_back(s, asked)

@@ -103,14 +103,19 @@ class Replacement:
 
     async def wait(self) -> str:
         """Return, with the reason, once this master may have been replaced."""
-        known = dict.fromkeys([*self._given, *(one for peers in self._peers.values() for one in peers)])
-        contacts = {sentinel: Contact() for sentinel in [*known][:MAX_SENTINELS]}
+        contacts, why, waited_s = dict[Address, Contact](), "", 0.0
         async with trio.open_nursery() as nursery:
-            for sentinel, contact in contacts.items():
-                nursery.start_soon(self._poll, sentinel, contact)
-                nursery.start_soon(self._poll_host, sentinel, contact)
-            while not (why := self._quorum.verdict([*contacts.values()])):
-                await trio.sleep(TICK_S)
+            while not why:
+                for sentinel in (*self._given, *(one for peers in self._peers.values() for one in peers)):
+                    if sentinel not in contacts and len(contacts) < MAX_SENTINELS:
+                        contacts[sentinel] = Contact()
+                        nursery.start_soon(self._poll, sentinel, contacts[sentinel])
+                        nursery.start_soon(self._poll_host, sentinel, contacts[sentinel])
+                # In the first term, a sentinel may have counted its peers, but not named them yet.
+                if len(contacts) >= self._quorum.voters or waited_s >= LEAST_S:
+                    why = self._quorum.verdict([*contacts.values()])
+                await trio.sleep(0 if why else TICK_S)
+                waited_s += TICK_S
                 for contact in contacts.values():
                     contact.silent_s += TICK_S
                     contact.host_silent_s += TICK_S

@@ -20,6 +20,7 @@ export function Diagnosis({ master, own, explained }) {
       <dd>
         <${Step} kind="next-step" text=${it.step} command=${it.command} own=${own} />
         <${Step} kind="fallback" text=${it.fallback} command=${it.fallback_command} own=${own} />
+        <${Step} kind="fallback" text=${it.last_resort} command=${it.last_resort_command} own=${own} />
       </dd>
     </dl>
     ${it.details.length > 0 &&

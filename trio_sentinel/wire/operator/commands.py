@@ -93,6 +93,11 @@ FENCED: Final = Argument(
     "--fenced",
     default=False,
 )
+HOSTS_FENCED: Final = replace(
+    FENCED,
+    help="continue without the servers and sentinels that are down: you guarantee that they are powered off or "
+    "isolated from all clients, and stay so until they are rebuilt",
+)
 FORCE: Final = Argument(
     "force",
     types.Flag(),
@@ -113,9 +118,10 @@ SWITCHOVER: Final = OperatorCommand(
 RESCUE: Final = OperatorCommand(
     "rescue",
     "Promotes the best replica when none is eligible.",
-    (NAME, REASON, PLAN),
+    (NAME, REASON, PLAN, HOSTS_FENCED),
     Promote(rescue=True),
-    "Use it when all replicas are stale, empty or have priority 0. Data may be lost: the plan shows how much.",
+    "Use it when all replicas are stale, empty or have priority 0, or when most hosts are lost for good. Data may be "
+    "lost: the plan shows how much.",
 )
 DRAIN: Final = OperatorCommand(
     "drain",

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
 from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, StandingOrder, What
+from trio_sentinel.model.servers.overrides import place_of
 from trio_sentinel.model.values import Millis, Origin, RunId
 from trio_sentinel.wire import overrides
 from trio_sentinel.wire.operator.members import server_of
@@ -53,7 +54,7 @@ class SetOverride(Struct, frozen=True):
 
     def request(self, state: SentinelState, values: Values, origin: Origin, wall_ms: Millis) -> StandingOrderAsked:
         """The request, still without its number. Raises CommandRefused."""
-        what = _storable(self.what(state, values), origin)
+        what = _storable(state, self.what(state, values), origin)
         length_ms, wait_ms = values.get("length_ms", self.length_ms), values.get("timeout_ms", 0)
         return StandingOrderAsked(
             request=0,
@@ -73,7 +74,7 @@ class EndOverride(Struct, frozen=True):
 
     def request(self, state: SentinelState, values: Values, origin: Origin, wall_ms: Millis) -> StandingOrderEndAsked:
         """The request, still without its number. Raises CommandRefused."""
-        what = _storable(self.what(state, values), origin)
+        what = _storable(state, self.what(state, values), origin)
         return StandingOrderEndAsked(request=0, what=what, origin=origin, wall_ms=wall_ms)
 
 
@@ -88,7 +89,10 @@ class Promote(Struct, frozen=True):
         to, zone = server_of(state, master, values.get("to")), values.get("zone")
         if to is not None and zone is not None:
             raise refuse("Specify a replica or a zone, not both")
-        return SwitchoverAsked(0, master.name, to, timeout_ms, origin, self.rescue, zone, values.get("force", False))
+        force, fenced = values.get("force", False), values.get("fenced", False)
+        return SwitchoverAsked(
+            0, master.name, to, timeout_ms, origin, self.rescue, zone, force, fenced, wall_ms * fenced
+        )
 
 
 class OperatorCommand(Struct, frozen=True):
@@ -176,7 +180,7 @@ def master_of(state: SentinelState, values: Values) -> Master:
     return state.masters[values["name"]]
 
 
-def _storable(what: What, origin: Origin) -> What:
+def _storable(state: SentinelState, what: What, origin: Origin) -> What:
     """`what`, unless its texts are too long for sentinel.conf."""
     most_ms = 2**53
     longest = StandingOrder(
@@ -187,6 +191,7 @@ def _storable(what: What, origin: Origin) -> What:
         length_ms=MAX_LENGTH_MS,
         origin=origin,
         over=True,
+        place=place_of(state, what),
     )
     if not overrides.fits(longest):
         raise refuse("The command is too long for a line of the configuration file: shorten the reason")

@@ -9,6 +9,7 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.reasons.reason import listed
 from trio_sentinel.model.reasons.refusals import NO_SUCH_MEMBER, Refusal
 from trio_sentinel.model.records.override_kinds import Forget
+from trio_sentinel.model.servers.overrides import vacant_places
 from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire.operator.value_types import address_of
 from trio_sentinel.wire.requests import refuse
@@ -51,7 +52,7 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     _refuse_several(word, found)
     if found:
         return members[found[0]]
-    forgotten = {at: what for at, what in master.forgotten_peers.items() if what.sentinel not in master.peers}
+    forgotten = vacant_places(state, master)
     if wanted is not None and _matching(state, (master.address,), wanted):
         raise refuse(f"This is the master of {master.name}. It can only be forgotten after a failover or switchover")
     if wanted is not None and (found := _matching(state, forgotten, wanted)):

@@ -69,7 +69,6 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         oldest = next(iter(forks))
         del forks[oldest]
         s.lineage(master).file_tails.pop(oldest, None)
-        s.lineage(master).proven_forks.pop(oldest, None)
     observed.data = data
     # Only the newest entry counts: after an interrupted import, an older one is the source's replication ID.
     is_of_master = (observed.is_configured_master and data.as_master) or replid == master.ledger.newest
@@ -129,8 +128,6 @@ def _unreported_fork(
         return None if recorded is None else Fork(*recorded, base)
     if (grown := positions.file_growth(before, data.aof_bytes)) is None or positions.is_rewritten(before, data):
         return None
-    if not positions.has_same_base(before, data):
-        s.lineage(master).proven_forks[replid] = Fork(*before.point, base)
     if observed.is_configured_master:
         s.lineage(master).file_tails[replid] = FileTail(before.point.offset, grown)
         if grown and not s.confirmations(master):  # hellos are in the stream, and not in the file

@@ -117,8 +117,9 @@ def note_fence(s: Situation, master: Master, observed: ServerObservation, readin
     known.as_master, known.has_config_file = reading.role is Role.MASTER, reading.has_config_file
     heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
-    known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
     lags_ms = sorted(ms for one, ms in zip(reading.replicas, heard_ago, strict=True) if one not in reading.unsynced)
+    online = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in lags_ms)
+    known.good_replicas = online if reading.good_replicas is None else reading.good_replicas
     lag_ms = min([*lags_ms[max(0, s.confirmations(master) - 1) :], FENCE_MS - ROUNDING_MS])
     known.replicas_heard_at_ms = observed.info_asked_at_ms - lag_ms - ROUNDING_MS
     synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count

@@ -31,7 +31,6 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         return
     if master.ledger.is_empty and reading.replid != master.ledger.newest and imports.copies_outside_server(s, master):
         holdings.pop(master.ledger.newest or "", None)  # an import has replaced data without keys, which is no loss
-        _note_import(s, master)
     _note_failure(s, master, observed)
     if data.as_master:
         _recall_replaced_master(s, master, observed)
@@ -72,14 +71,6 @@ def _file_of(s: Situation, master: Master, observed: ServerObservation, reading:
         return None
     fork = s.lineage(master).forks.get(reading.replid or "") if reading.replid2 is None else None
     return parent.file_of if parent is not None else start.entry.replid if fork is None else fork.parent
-
-
-def _note_import(s: Situation, master: Master) -> None:
-    """While an importing master has a link, its replication ID is that of the source."""
-    at_master = s.server(master)
-    for one in s.observations.masters[master.name].servers.values() if at_master.master_link_up else ():
-        if (held := one.holdings.get(at_master.replid or "")) is not None:
-            held.imported_from = str(at_master.replicates_from)
 
 
 def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> None:
@@ -137,7 +128,7 @@ def _begin(s: Situation, master: Master, observed: ServerObservation, replid: st
         changes = parent.changes if is_promoted and _was_idle(s, master, parent, reading) else None
         parent.offset, parent.final = reading.replid2_until - 1, True  # a promotion or a partial resynchronisation
         parent.reached_at_ms, parent.no_writes_after = s.now_ms, None
-    new = Holding(offset=0, run_id=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
+    new = Holding(offset=0, run_id=reading.run_id, reached_at_ms=s.now_ms)
     if parent is not None and changes is not None:  # whatever it has counted since then, it has written itself
         new.offset, new.changes, new.no_writes_after = parent.offset, changes, parent.offset
     held = holdings.setdefault(replid, new)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, Point, ancestry
+from trio_sentinel.model.observe.history import proofs
+from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NO_REPLID, Point, ancestry
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.servers.data import divergence, file_starts
 from trio_sentinel.model.servers.durable import confirmers
@@ -30,6 +31,17 @@ def collect(s: Situation, master: Master, observed: ServerObservation) -> list[D
     ]
 
 
+def _is_proven(s: Situation, master: Master, replids: Iterable[str]) -> bool:
+    """Whether proven elections have ended all of these."""
+    kept = ancestry(s.lineage(master).forks, Point(master.ledger.newest or NO_REPLID, NO_END))
+    return all(proofs.covers(s, master, one, kept) for one in replids)
+
+
+def _with_proof(s: Situation, master: Master, loss: Loss) -> Loss:
+    is_kept = loss.confirmed == "unknown" and loss.suspected and _is_proven(s, master, [loss.replid])
+    return replace(loss, confirmed="kept") if is_kept else loss
+
+
 def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterator[tuple[Address, Loss]]:
     newest = divergence.newest_replid(s, master)
     if newest is None or observed.replid != newest or observed.loading or observed.foreign_reason:
@@ -41,7 +53,7 @@ def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterat
             if any(file_starts.awaits_title(s, other) for other in servers):
                 return
             for writer, loss in _close_file_start(s, master, one, one.file_start):
-                yield from ((writer, its) for its in _as_of_now(master, one, loss))
+                yield from ((writer, _with_proof(s, master, its)) for its in _as_of_now(master, one, loss))
     for one in servers if leads else (observed,):
         for loss in _of_server(s, master, one, newest):
             yield one.address, loss
@@ -104,12 +116,15 @@ def _close_holdings(
     loss = divergence.loss_of(s, master, observed, old, has, pending=pending) if old else None
     if loss is not None and divergence.is_worth_a_report(s, master, observed, old, loss):
         streams = [replid for replid, one in old.items() if one.file_of is None]
-        is_proven = loss.verdict == "none" or (bool(streams) and confirmers.prove(s, master, streams, kept))
+        is_proven: bool | None = loss.verdict == "none" or _is_proven(
+            s, master, (old[one].file_of or one for one in old)
+        )
+        is_proven = is_proven or (bool(streams) and confirmers.prove(s, master, streams, kept))
         if is_proven is None:
             return
         yield replace(loss, confirmed="kept" if is_proven else "unknown")
     elif not pending and (saved := file_starts.of_salvage(s, master, observed)) is not None:
-        yield saved
+        yield _with_proof(s, master, saved)
     if pending:
         for one in observed.holdings.values():
             one.announced = True

@@ -181,10 +181,13 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         known.settings_error = heard.error
         return None
     is_new_title = heard.name == TITLE_SETTING and heard.value != known.settings.get(TITLE_SETTING)
+    was_slow = observed.notes.slow_disk is not None
     known.settings[heard.name] = heard.value
     is_first_title = heard.name == TITLE_SETTING and known.title_read_at_ms < (observed.command.opened_at_ms or 0)
     if heard.name == TITLE_SETTING:
         known.title_read_at_ms = s.now_ms
+        if observed.notes.slow_disk is not None:
+            known.slow_disk_ms = known.slow_disk_ms[0] if was_slow and known.slow_disk_ms else s.now_ms, s.now_ms
     if is_new_title:
         _note_import(s, s.state.masters[observed.master])
     if heard.name == LINK_STATE or is_first_title:  # ``overwrites.is_allowed`` waits for that title

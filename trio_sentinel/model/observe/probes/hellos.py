@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.decide.member_expiry import full_size
 from trio_sentinel.model.effects import (
     Effect,
     Introduce,
@@ -24,6 +25,7 @@ from trio_sentinel.model.observations import (
 from trio_sentinel.model.observe import links, pace
 from trio_sentinel.model.observe.probes import ping
 from trio_sentinel.model.peers import hints, trust
+from trio_sentinel.model.servers.overrides import vacant_places
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     FailoverMode,
@@ -104,6 +106,8 @@ def say(
             told.news_at_ms = s.now_ms
         told.said = SayHello(observed.link, hello)
     effects.append(told.said)
+    if s.state.standing and isinstance(observed, ServerObservation) and observed.is_configured_master:
+        effects += _to_replacements(s, master, hello)
     return _next_ms(s, told, s.now_ms)
 
 
@@ -291,6 +295,17 @@ def to_successor(s: Situation, peer: PeerObservation) -> Iterator[Effect]:
         if master.peers[peer.run_id].s_down and (mine := hello_about(s, master)).master_host:
             s.observations.called[call] = s.now_ms
             yield Introduce(None, peer.address, mine)
+
+
+def _to_replacements(s: Situation, master: Master, hello: Hello) -> Iterator[Effect]:
+    """The same for the addresses of forgotten sentinels, to which there is no link, while they are still missed."""
+    if not s.state.peer_rules.proves or s.state.disk_failing or master.voters >= full_size(master):
+        return
+    for address, what in vacant_places(s.state, master).items():
+        call = (what.sentinel or s.state.my_id, address)
+        if s.now_ms - s.observations.called.get(call, -SUCCESSOR_GAP_MS) >= SUCCESSOR_GAP_MS:
+            s.observations.called[call] = s.now_ms
+            yield Introduce(None, address, hello)
 
 
 def ask_for_confirmation(s: Situation, heard: HelloHeard) -> None:

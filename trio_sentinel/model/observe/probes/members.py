@@ -9,6 +9,7 @@ from typing import Final
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, SendMembers
 from trio_sentinel.model.observations import Opinion, PeerObservation
+from trio_sentinel.model.observe.history import proofs
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.servers import connectivity, relays
 from trio_sentinel.model.servers.durable import fence, holders, membership
@@ -43,6 +44,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
         master.voters,
         connectivity.unconnectable(s, master),
         relays.in_use(s, master),
+        tuple(timer.lineage.proofs.items()),
     )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
@@ -61,6 +63,8 @@ def heard(s: Situation, told: i.MembersHeard) -> tuple[str, ...] | None:
         return None
     before, opinion.members, opinion.members_at_ms = opinion.members, members, s.now_ms
     master = s.state.masters[members.master]
+    for replid, epoch in members.proofs:
+        proofs.record(s, master, replid, epoch)
     if any(s.state.same_address(one, master.address) for one in members.answering):
         s.server(master).durability.reached_by_peer_at_ms = s.now_ms
     return None if before == members else (members.master,)

@@ -43,7 +43,8 @@ def differences(s: Situation, master: Master, address: Address) -> list[Differen
     if observed.rejected_before:
         its = replace(its, rejected=its.rejected + observed.rejected_before)
     lag = 0 if master.s_down or not observed.master_link_up else _lasting_lag(at_master, observed)
-    return rules.compare(wanted, its, lag_bytes=lag, users=(at_master.users, observed.users))
+    users = at_master.users, observed.users
+    return rules.compare(wanted, its, lag_bytes=lag, users=users, is_durable=s.confirmations(master) > 0)
 
 
 def risks(s: Situation, master: Master, address: Address) -> list[Reason]:

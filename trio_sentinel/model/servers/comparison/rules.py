@@ -29,14 +29,20 @@ class Difference(Struct, frozen=True):
 
 
 def compare(
-    master: Profile, replica: Profile, *, lag_bytes: int = 0, users: tuple[Users | None, Users | None] = (None, None)
+    master: Profile,
+    replica: Profile,
+    *,
+    lag_bytes: int = 0,
+    users: tuple[Users | None, Users | None] = (None, None),
+    is_durable: bool = False,
 ) -> list[Difference]:
     """All differences, the worst first. `users` are those of the master and of the replica; None: not known."""
     found = [*_software(master, replica), *_memory(master, replica), *_settings(master, replica)]
     if replica.rejected:
         found.append(Difference("unsafe", because(Code.DROPPED_WRITES, count=replica.rejected)))
     if lag_bytes > LAG_BYTES:
-        found.append(Difference("disruptive", because(Code.LAGGING, lag=size(lag_bytes))))
+        row = Code.DURABLE_LAGGING if is_durable else Code.LAGGING
+        found.append(Difference("disruptive", because(row, lag=size(lag_bytes))))
     if users[0] is not None and users[1] is not None and users[0] != users[1]:
         same_syntax = master.version is not None and master.version[:2] == (replica.version or ())[:2]
         found += _users(users[0], users[1], same_syntax=same_syntax)

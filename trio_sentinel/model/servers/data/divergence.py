@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, Fork, Point, ancestry
 from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Holding, Loss, Mark, SalvageResult, Verdict
-from trio_sentinel.model.servers.data import file_starts, writes
+from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Epoch, Millis
@@ -27,10 +27,9 @@ GONE_MS: Final = 2000
 
 IS_DOWN: Final = "the server has not come back"
 RESTARTED: Final = "the server restarted, so its last offset is not known"
-RESTARTED_EMPTY: Final = "the master restarted without any data"
+RESTARTED_EMPTY: Final = "the master restarted without any of its data"
 UNPLACED: Final = "its data cannot be compared with the master's"
 UNSEEN: Final = "this sentinel did not see its last offset"
-IMPORTED: Final = "they were imported from {source}, which may still have them"
 
 ON_ITS_DISK: Final = "on that server, if it has kept them"
 IN_ITS_FILES: Final = "overwritten, unless serve has salvaged them on {host}. Run trio-sentinel salvage there"
@@ -54,7 +53,7 @@ def is_worth_a_report(
 ) -> bool:
     """Without evidence of a loss, a restart of the master from a file has its own report. And a master that was stopped
     after it was replaced, without having failed, is reported by the leader, which has seen the handover."""
-    if loss.verdict == "lost" or loss.salvaged:
+    if loss.verdict == "lost" or loss.salvaged or loss.why == RESTARTED_EMPTY:
         return True
     reported, start = {*s.lineage(master).from_files}, observed.file_start
     if start is not None and start.entry.replid in reported and file_starts.is_restored(start):
@@ -94,11 +93,7 @@ def is_lost_master(s: Situation, master: Master, observed: ServerObservation) ->
 def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:
     """How much of the stream these datasets have beyond `kept`, the ancestry of the master's data. None if none of them
     has anything in common with it."""
-    return _bytes_beyond(s.lineage(master).forks, kept, points)
-
-
-def _bytes_beyond(forks: dict[str, Fork], kept: dict[str, int], points: list[Point]) -> int | None:
-    ends = dict[str, int]()
+    forks, ends = s.lineage(master).forks, dict[str, int]()
     for has in (ancestry(forks, point) for point in points):
         if not has.keys().isdisjoint(kept):
             ends |= {replid: max(end, ends.get(replid, 0)) for replid, end in has.items()}
@@ -158,16 +153,11 @@ class _Tail(Struct, frozen=True, kw_only=True):
     holdings: dict[str, Holding]
     size: int | None
     """The bytes beyond the timeline; None if no holding has anything in common with it."""
-    has_longer_file: bool
-    """Whether the length of its append-only file suggests more than `size`. It may also be an older file."""
     is_placed: bool
     """Whether each holding has something in common with the timeline."""
     is_estimated: bool
     """Whether the timeline leaves one of them through an append-only file, so that the fork is only an estimate."""
-    is_from_replica_file: bool
-    """Whether that file was a replica's. It may then have any amount more than the estimate."""
     has_restarted: bool
-    is_same_process: bool
     is_exact: bool
     """Whether `size` is all that the server had. Otherwise it is a lower bound."""
     mark: Mark | None
@@ -191,12 +181,11 @@ def loss_of(
     if not (tail.size or tail.has_restarted) and is_writer(observed, newest_replid(s, master) or ""):
         return None  # it has only changed its ID
     if _has_lost_everything(observed, tail):
-        return _described(s, master, tail, "lost", RESTARTED_EMPTY, pending=pending)
-    loss = _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
-    is_suspected = loss.verdict == "lost" or pending or tail.has_longer_file or not _looks_clean(observed, tail, kept)
-    if loss.verdict == "lost" and all(one.imported_from and not one.wrote for one in old.values()):
-        why = IMPORTED.format(source=next(reversed(old.values())).imported_from)  # only a copy is known to be gone
-        loss = replace(_described(s, master, tail, "unknown", why, pending=pending), where="")
+        return _described(s, master, tail, "unknown", RESTARTED_EMPTY, pending=pending)
+    loss = _described(s, master, tail, _verdict(tail), _why_inexact(tail, pending), pending=pending)
+    forks = (s.lineage(master).forks.get(replid) for replid in old if replid not in kept)
+    has_longer_file = diverged_bytes(s, master, kept, [Point(*fork[:2]) for fork in forks if fork is not None])
+    is_suspected = loss.verdict == "lost" or pending or bool(has_longer_file) or not _looks_clean(observed, tail, kept)
     return replace(loss, suspected=is_suspected)
 
 
@@ -223,19 +212,14 @@ def _measure(
     ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
     points = [Point(replid, one.offset) for replid, one in old.items()]
     estimated = estimated_forks(s, master, kept, points)
-    size = _bytes_beyond(s.lineage(master).forks | s.lineage(master).proven_forks, kept, points)
-    has_longer_file = size != diverged_bytes(s, master, kept, points)
     return _Tail(
         host=observed.address.host,
         holdings=old,
-        size=size,
-        has_longer_file=has_longer_file,
+        size=diverged_bytes(s, master, kept, points),
         is_placed=is_placed,
         is_estimated=bool(estimated),
-        is_from_replica_file=not s.lineage(master).file_tails.keys() >= estimated,
         has_restarted=not is_same_process or any(one.restarted for one in old.values()),
-        is_same_process=is_same_process,
-        is_exact=is_placed and is_complete and not (estimated or has_longer_file),
+        is_exact=is_placed and is_complete and not estimated,
         mark=max((one for one in marks if one.offset <= kept[first]), default=None),
         until_ms=None if None in ends else max(filter(None, ends), default=None),
         salvage=salvage,
@@ -294,21 +278,13 @@ def _where(s: Situation, is_down: bool, tail: _Tail) -> str:
     return NO_SALVAGE if s.state.extras.salvage is None else OVERWRITTEN
 
 
-def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) -> Verdict:
-    """A salvage has counted the writes, but cannot tell a client's deletion from expiry. Without one, the counters of
-    INFO give bounds. They also decide if the fork is an estimate, because the salvage may then begin too early."""
-    old, mark, salvage = tail.holdings, tail.mark, tail.salvage
-    removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
-    has_writes = (salvage.commands or 0) > (salvage.deletions if removed_keys else 0)
-    if has_writes and not tail.is_estimated:
+def _verdict(tail: _Tail) -> Verdict:
+    """Only a salvage counts writes: the stream has much else, so its length is just an upper limit. Even a salvage
+    cannot tell a client's deletion from expiry, and it begins too early if the fork is an estimate."""
+    salvage, mark = tail.salvage, tail.mark
+    removed_keys = sum(one.removed_keys for one in tail.holdings.values()) - (0 if mark is None else mark.removed_keys)
+    if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0) and not tail.is_estimated:
         return "lost"
-    if salvage.commands == 0 and tail.is_exact:
-        return "none"
-    if tail.size is None or (salvage.commands == 0 and tail.is_same_process):
-        return "unknown"  # whatever it was seen to have, the salvage has found no write in it
-    began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
-    length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
-    found = writes.beyond(s, master, old, kept, size=tail.size, length_ms=length_ms, removed_keys=max(0, removed_keys))
-    if found.at_least and (has_writes or not salvage.commands) and not tail.is_from_replica_file:
-        return "lost"
-    return "unknown" if not tail.is_exact else "possible" if found.at_most else "none"
+    if not tail.is_exact:
+        return "unknown"
+    return "none" if salvage.commands == 0 or not tail.size else "possible"

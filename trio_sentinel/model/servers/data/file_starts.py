@@ -114,6 +114,14 @@ def _covers_a_witness(s: Situation, master: Master, start: FileStart) -> bool:
     return not master.ledger.readers and 0 < s.confirmations(master) >= len(servers) - covered
 
 
+def ends_in(start: FileStart | None, replid: str) -> bool:
+    """Whether a server has only a file, which was last written under this replication ID."""
+    if start is None or not start.has_only_file or start.entry.replid != replid:
+        return False
+    (end,) = _ends(start)
+    return end is not None and end[0] == start.entry.epoch
+
+
 def is_awaited_writer(start: FileStart, returned: ServerObservation) -> bool:
     """Whether the last master is back after a replica's file was promoted, and has the same file."""
     return start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)

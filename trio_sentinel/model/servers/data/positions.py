@@ -39,13 +39,6 @@ def is_rewritten(before: Dataset, restarted: Dataset) -> bool:
     return before.aof_rewriting or (bool(restarted.loaded_keys) and restarted.aof_base_bytes > before.aof_base_bytes)
 
 
-def has_same_base(before: Dataset, restarted: Dataset) -> bool:
-    """Whether a server has evidently started from the append-only file that it had. A smaller base proves nothing: it
-    may be an older file's, but until a restart, INFO also counts the writes during a rewrite as part of the base."""
-    is_first_file = not (before.aof_base_bytes or restarted.loaded_keys)
-    return is_first_file or restarted.aof_base_bytes == before.aof_base_bytes
-
-
 # ---------------------------------------------------------------- in sync or not
 
 

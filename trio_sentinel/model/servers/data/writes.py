@@ -1,7 +1,7 @@
 """How much of a replication stream clients have written (docs/data.md).
 
 The offset also counts hellos, PINGs, WAIT, Pub/Sub messages, and the deletions of expiry and eviction. INFO does not
-tell them apart, but its counters give two bounds. The restart check and the loss report both use them.
+tell them apart, but its counters give two bounds. The restart check uses them. A loss report claims no such thing.
 """
 
 from __future__ import annotations

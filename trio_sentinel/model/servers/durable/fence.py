@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from trio_sentinel.model.observations import Contact, ServerObservation
+from trio_sentinel.model.servers.overrides import unconfirmed
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Millis
@@ -45,9 +46,15 @@ def is_fence(found: Mapping[str, str]) -> bool:
     return found.get(REQUIRED, "0") != "0" and TIMING.items() <= found.items()
 
 
+def required(s: Situation, master: Master, observed: ServerObservation) -> int:
+    """How many replicas a server must require. A replica keeps its fence even while the master's is lifted."""
+    is_lifted = observed.is_configured_master and observed.durability.as_master and unconfirmed(s, master)
+    return 0 if is_lifted else s.confirmations(master)
+
+
 def is_set(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server had these settings when it was last asked."""
-    return settings(s.confirmations(master)).items() <= observed.durability.settings.items()
+    return settings(required(s, master, observed)).items() <= observed.durability.settings.items()
 
 
 def is_unsaved(observed: ServerObservation) -> bool:

@@ -1,0 +1,121 @@
+"""Most hosts are lost for good, and an operator says so."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.test_durable import report, with_files
+from tests.sim.test_reports_after_power_failures import boot, power_off
+from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.values import Origin
+from trio_sentinel.sim import Deployment, deployment
+
+pytestmark = pytest.mark.slow
+
+
+def rescue(made: Deployment, name: str, *, fenced: bool = True) -> str | None:
+    """The error, if any."""
+    sentinel, answers = made._sentinel(name), []
+    wall_ms = sentinel.wall_ms()
+    asked = lambda n: i.SwitchoverAsked(n, made.name, None, 10_000, Origin(), True, fenced=fenced, wall_ms=wall_ms)  # noqa: E731
+    sentinel.ask(asked, answers.append)
+    made.advance_until(lambda: answers)
+    return answers[0].error
+
+
+def lose(made: Deployment, *hosts: int) -> None:
+    for host in hosts:
+        power_off(made, host)
+    made.advance(10)
+
+
+@pytest.mark.parametrize(("lost", "survivor"), [((0, 1), 2), ((1, 2), 0)])
+def test_the_last_host_accepts_writes_and_status_shows_the_way_back(lost: tuple[int, int], survivor: int) -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    name = made.sentinels[survivor]
+    lose(made, *lost)
+    before = report(made, name)
+    assert (before.writable, before.diagnosis.last_resort_command) == (
+        False,
+        "trio-sentinel rescue mymaster --fenced --plan",
+    )
+    assert "--fenced" in rescue(made, name, fenced=False)
+    assert rescue(made, name) is None
+    made.advance(3)
+    made.write(made.servers[survivor])
+    after = report(made, name)
+    assert (after.writable, after.quorum, after.promise, after.diagnosis.cause.code) == (True, 2, None, "hosts-lost")
+    assert "unconfirmed-writes" in {one.code for one in after.problems}
+
+
+def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    made.kill(made.servers[2])
+    lose(made, 0, 1)
+    assert f"Start {made.servers[2]}" in report(made, "s3").diagnosis.last_resort
+    made.restart(made.servers[2])
+    made.advance(10)
+    assert rescue(made, "s3") is None
+
+
+def test_no_report_denies_the_loss_of_writes_that_only_two_destroyed_disks_had() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    made.freeze(made.servers[2])
+    made.partition([made.servers[2]])
+    made.advance(1)
+    written = made.write(made.servers[0])
+    for host in (0, 1):
+        power_off(made, host)
+        made.cluster.servers[made.servers[host]].delete_files()
+    made.kill(made.servers[2])
+    made.heal()
+    made.restart(made.servers[2])
+    for host in (0, 1):
+        boot(made, host)
+    made.advance(60)
+    losses = [one.event.loss for one in made.events if isinstance(one.event, e.DataLossAssessed)]
+    assert made.is_lost(written)
+    assert {one.confirmed for one in losses if one.verdict != "none"} == {"unknown"}
+
+
+def test_two_of_five_hosts_keep_their_master_while_a_ping_is_on_its_way() -> None:
+    made = Deployment(sentinels=5, replicas=4, durable=2, latency_ms=(40, 60))
+    lose(made, 2, 3, 4)
+    watcher = made._sentinel("s1")
+    made.advance_until(
+        lambda: watcher.engine.observations.servers[made.name, made.servers[0]].ping_since_ms is not None
+    )
+    assert rescue(made, "s1") is None
+    made.advance(3)
+    assert (report(made, "s2").writable, made.role(made.servers[0])) == (True, "master")
+
+
+def test_hosts_whose_servers_answer_are_not_lost(monkeypatch) -> None:
+    monkeypatch.setattr(deployment, "SENTINEL_HOST", deployment.SERVER_HOST)
+    made = with_files(flushes=True, down_after_s=3)
+    for place in (*made.sentinels[:2], made.servers[0]):
+        made.kill(place)
+    made.advance(10)
+    assert report(made, "s3").diagnosis.last_resort == ""
+    assert "cannot be off" in rescue(made, "s3")
+
+
+def test_a_replica_that_still_hears_the_master_shows_that_it_runs() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    alone = made._sentinel("s3").address.host
+    others = [made._sentinel(name).address.host for name in ("s1", "s2")] + [one.host for one in made.servers[:2]]
+    made.cluster.cut.update(pair for host in others for pair in ((alone, host), (host, alone)))
+    made.advance(10)
+    assert "cannot be off" in rescue(made, "s3")
+
+
+def test_a_sentinel_that_knows_no_others_does_not_decide_alone() -> None:
+    made = Deployment()
+    for name in made.sentinels[:2]:
+        made.kill(name)
+    made._sentinel("s3").ask(lambda n: i.ResetAsked(n, (made.name,)))
+    made.advance(15)
+    lose(made, 0, 1)
+    assert rescue(made, "s3") is not None
+    assert made.role(made.servers[2]) != "master"
