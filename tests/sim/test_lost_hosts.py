@@ -49,6 +49,21 @@ def test_the_last_host_accepts_writes_and_status_shows_the_way_back(lost: tuple[
     assert "unconfirmed-writes" in {one.code for one in after.problems}
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_hosts_that_return_against_the_operators_word_copy_the_survivor(seed: int) -> None:
+    made = with_files(flushes=True, down_after_s=3, seed=seed)
+    lose(made, 0, 1)
+    assert rescue(made, "s3") is None
+    made.advance(3)
+    written = made.write(made.servers[2])
+    made.advance(30)
+    for host in (0, 1):
+        boot(made, host)
+    made.advance(60)
+    assert [made.role(one) for one in made.servers] == ["replica", "replica", "master"]
+    assert not made.is_lost(written)
+
+
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
     made = with_files(flushes=True, down_after_s=3)
     made.kill(made.servers[2])
@@ -77,6 +92,32 @@ def test_no_report_denies_the_loss_of_writes_that_only_two_destroyed_disks_had()
     losses = [one.event.loss for one in made.events if isinstance(one.event, e.DataLossAssessed)]
     assert made.is_lost(written)
     assert {one.confirmed for one in losses if one.verdict != "none"} == {"unknown"}
+
+
+def test_a_rescue_after_the_survivors_reboot_reports_that_confirmed_writes_may_be_lost() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    lose(made, 0, 1, 2)
+    boot(made, 2)
+    made.advance(20)
+    assert rescue(made, "s3") is None
+    made.advance(20)
+    losses = [one.event.loss for one in made.events if isinstance(one.event, e.DataLossAssessed)]
+    assert {one.summary.partition(".")[0] for one in losses} == {"confirmed writes may be affected"}
+
+
+def test_a_master_that_stays_reports_the_writes_of_a_successor_on_the_lost_hosts() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    made.partition([made.servers[0], made.sentinels[0]])
+    made.advance(20)
+    (successor,) = (one for one in made.servers[1:] if made.role(one) == "master")
+    made.write(successor)
+    lose(made, 1, 2)
+    made.heal()
+    seen = len(made.events)
+    assert rescue(made, "s1") is None
+    losses = [one.event for one in made.events[seen:] if isinstance(one.event, e.DataLossAssessed)]
+    (its,) = (one.loss for one in losses if one.subject.host == successor.host)
+    assert its.summary.startswith("confirmed writes may be affected")
 
 
 def test_two_of_five_hosts_keep_their_master_while_a_ping_is_on_its_way() -> None:

@@ -109,7 +109,8 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     """``kept`` if no write that ``WAIT`` confirmed was lost; ``at-risk`` if a power failure may have cut the last
     second; or ``unknown``."""
     uses_wait: bool = False
-    """Whether a sentinel has seen that clients send ``WAIT``."""
+    """Whether a sentinel has seen that clients send ``WAIT``. Also true if a durable master may have lost a
+    confirmed write."""
     amount: str = ""
     """How many writes were lost, as text."""
     replid: str

@@ -46,7 +46,8 @@ def with_rivals(master: MasterReport, views: Sequence[View]) -> MasterReport:
     row = Code.SPLIT_BRAIN if None in states else Code.PARTITIONED_MASTERS
     cause = because(row, count=len(masters), masters=listed(masters, "; "), master=master.name)
     master = replace(master, problems=(cause, *master.problems), degraded=True)
-    return diagnosed(master, replace(causes.from_hint(cause), outage=True))
+    root = next((one for one in master.problems if "rival" in one.fields), cause)  # `left_behind` knows why
+    return diagnosed(master, replace(causes.from_hint(root), outage=True))
 
 
 def _row(view: View, master: MasterReport) -> SentinelReport:

@@ -246,7 +246,7 @@ def known_bug(seed, set_up, reason):
     [
         known_bug(10049329, "default", "a replica that accepts no new connections replaces a restarted master"),
         known_bug(10049418, "default", "a master is kept behind a forgetful firewall, and fails before it replicates"),
-        known_bug(10049232, "available", "a partitioned master that is stopped cleanly reports that it lost nothing"),
+        pytest.param(10049232, "available", id="a partitioned master is stopped cleanly, and replaced"),
     ],
 )
 def test_a_drawn_day_loses_no_more_than_with_stock_and_reports_the_truth(seed, set_up) -> None:

@@ -12,15 +12,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from trio_sentinel.model.events import Event, PeerForgotten
+from trio_sentinel.model.events import DataLossAssessed, Event, PeerForgotten
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.majorities import is_majority, majority
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed, noted, with_drain
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.records.loss import UNKNOWN_PREFIX, Loss
 from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, Forget, Unconfirmed, What
 from trio_sentinel.model.servers import imports
+from trio_sentinel.model.servers.data.divergence import ON_ITS_DISK
 from trio_sentinel.model.servers.data.positions import MAX_LAG_MS
 from trio_sentinel.model.servers.data.ranking import has_the_only_data
 from trio_sentinel.model.servers.durable import choice, fence
@@ -33,6 +35,7 @@ from trio_sentinel.model.values import MAX_EPOCH, Address, Role
 Start = Callable[[Situation, Master, FailoverMode, Switchover], Iterator[Event]]
 
 WITHIN_MS: Final = 30_000
+GIVEN_UP: Final = "its host is lost, and it may have become the master before that"
 
 
 def begin(
@@ -58,13 +61,25 @@ def begin(
 
 def _give_up_hosts(s: Situation, master: Master, asked: SwitchoverAsked) -> Iterator[Event]:
     """The overrides tell the other survivors. The servers stay known, so that one which returns is demoted."""
-    lost = lost_peers(master)
+    lost, losses = lost_peers(master), tuple(_unseen_losses(s, master))
     wanted: list[What] = [Forget(master=master.name, sentinel=peer.run_id) for peer in lost]
     for what in wanted + [Unconfirmed(master=master.name)] * lacks_replicas(s, master):
         yield from take(s, what, asked.origin, asked.wall_ms, MAX_LENGTH_MS)
     for peer in lost:
         subject = s.state.subject_of_peer(master, peer.run_id, peer.address)
         yield PeerForgotten(subject=subject, run_id=peer.run_id, why=f"requested {asked.origin}")
+    yield from losses
+
+
+def _unseen_losses(s: Situation, master: Master) -> Iterator[Event]:
+    """A master that is replaced gets a report anyway. If it stays, a lost majority may still have had another one."""
+    stays = not master.s_down or best(s, master) == master.address
+    if stays and not is_majority(voters(master, fenced=True), master.voters):
+        replid, is_durable = f"{UNKNOWN_PREFIX}{master.config_epoch + 1}", s.confirmations(master) > 0
+        loss = Loss(verdict="unknown", uses_wait=is_durable, replid=replid, why=GIVEN_UP, where=ON_ITS_DISK)
+        for replica in (one for one in master.replicas.values() if one.s_down):
+            subject = s.state.subject_of_server(master, replica.address)
+            yield DataLossAssessed(subject=subject, loss=loss, at_ms=s.now_ms)
 
 
 def lost_peers(master: Master) -> list[Peer]:

@@ -171,7 +171,7 @@ class Loss(Struct, frozen=True, kw_only=True):
     verdict: Verdict
     confirmed: Confirmed = "unknown"
     uses_wait: bool = False
-    """Whether clients of this master were seen to send WAIT."""
+    """Whether clients of this master were seen to send WAIT, or it is durable and confirmed writes may be lost."""
     replid: str
     """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
     clean stop whose ID is not known. See also `UNKNOWN_PREFIX`."""

@@ -12,7 +12,7 @@ from trio_sentinel.model.observe.history import proofs
 from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NO_REPLID, Point, ancestry
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.servers.data import divergence, file_starts
-from trio_sentinel.model.servers.durable import confirmers
+from trio_sentinel.model.servers.durable import confirmers, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Role
@@ -24,11 +24,16 @@ def collect(s: Situation, master: Master, observed: ServerObservation) -> list[D
     return [
         DataLossAssessed(
             subject=s.state.subject_of_server(master, server),
-            loss=replace(loss, uses_wait=s.lineage(master).uses_wait),
+            loss=replace(loss, uses_wait=s.lineage(master).uses_wait or _may_concern_wait(s, master, loss)),
             at_ms=s.now_ms,
         )
         for server, loss in _losses(s, master, observed)
     ]
+
+
+def _may_concern_wait(s: Situation, master: Master, loss: Loss) -> bool:
+    """A restart erases what a sentinel or a server knows about WAIT, and must not hide a doubt about durable writes."""
+    return s.confirmations(master) > 0 and loss.suspected and loss.confirmed != "kept"
 
 
 def _is_proven(s: Situation, master: Master, replids: Iterable[str]) -> bool:
@@ -52,11 +57,18 @@ def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterat
         if one.file_start is not None and one.file_start.has_only_file and divergence.is_writer(one, newest):
             if any(file_starts.awaits_title(s, other) for other in servers):
                 return
+            if file_starts.is_complete(one.file_start) and not _knows_the_master(s, master):
+                return
             for writer, loss in _close_file_start(s, master, one, one.file_start):
                 yield from ((writer, _with_proof(s, master, its)) for its in _as_of_now(master, one, loss))
     for one in servers if leads else (observed,):
         for loss in _of_server(s, master, one, newest):
             yield one.address, loss
+
+
+def _knows_the_master(s: Situation, master: Master) -> bool:
+    """A file with all of its writes keeps none of them if the other sentinels have replaced that server meanwhile."""
+    return master.failover is not None or membership.is_confirmed_by_peers(s, master)
 
 
 def _close_file_start(

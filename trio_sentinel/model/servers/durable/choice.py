@@ -32,6 +32,7 @@ from trio_sentinel.model.servers.durable import (
     membership,
     rule,
 )
+from trio_sentinel.model.servers.overrides import unconfirmed
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Millis
@@ -82,6 +83,11 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     counted = holders.counted(known, replicas)
     assert replicas > 0
     assert master.address in known, "the master is never superseded"
+
+    # 0. After a rescue without replicas, the master alone has its writes, and no fence would stop it.
+    if unconfirmed(s, master) and (own := known[master.address]) is not rule.Holder.DAMAGED:
+        is_missing = own is rule.Holder.MISSING
+        return Choice(None, holders.too_few(s, master, {master.address: own})) if is_missing else Choice(master.address)
 
     # 1. Each confirmed write must have reached a server that answers.
     are_enough = rule.may_choose(counted, replicas, waited=holders.may_be_given_up(s, master, known))
