@@ -9,25 +9,28 @@ import json
 import re
 import shutil
 import signal
+import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from tests.lab.harness.disks import SlowFsync, compiler_missing
+from tests.lab.harness.disks import SlowFsync, Volume, compiler_missing
 from tests.lab.harness.generated import NAME, RELAY_PORT, Generated, Host, open_generated
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, hosts_missing
 from tests.lab.harness.servers import Flavour, redis7_missing
-from tests.lab.harness.waiting import check, wait_until
+from tests.lab.harness.waiting import NotYet, check, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long, pytest.mark.ours_only]
+AVAILABLE = pytest.mark.parametrize("unbooted", [{"settings": 'setup = "available"'}], indirect=True, ids=["available"])
 
 
 @pytest.fixture
-def unbooted(tmp_path: Path) -> Iterator[Generated]:
+def unbooted(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Generated]:
     if missing := hosts_missing() or redis7_missing():
         pytest.skip(missing)
-    with open_generated(tmp_path, Flavour.REDIS70) as generated:
+    with open_generated(tmp_path, Flavour.REDIS70, **getattr(request, "param", {})) as generated:
         for host in generated.hosts:
             del host.services["haproxy"]
         yield generated
@@ -35,7 +38,7 @@ def unbooted(tmp_path: Path) -> Iterator[Generated]:
 
 @pytest.fixture
 def site(unbooted: Generated) -> Generated:
-    """The durable set-up, with a confirmed write on every server."""
+    """By default the durable set-up, with a write on every server."""
     return start(unbooted)
 
 
@@ -48,7 +51,8 @@ def start(site: Generated) -> Generated:
 
 
 def write(site: Generated, host: Host, text: str) -> None:
-    wait_until(lambda: site.call(host, RELAY_PORT, "SET", "key", text, user="app"), "it accepts a write", seconds=120)
+    port = RELAY_PORT if str(RELAY_PORT) in (host.etc / "sentinel.toml").read_text() else SERVER_PORT
+    wait_until(lambda: site.call(host, port, "SET", "key", text, user="app"), "it accepts a write", seconds=120)
 
 
 def value(site: Generated, host: Host) -> str | None:
@@ -115,6 +119,55 @@ def test_most_hosts_are_lost(site: Generated, number: int) -> None:
     assert site.call(survivor, SERVER_PORT, "CONFIG", "GET", "min-replicas-to-write")[1] == "1"
 
 
+@AVAILABLE
+def test_most_hosts_of_the_available_setup_are_lost(site: Generated) -> None:
+    survivor = rescue_last_host(site)
+    for host in site.others(survivor):
+        host.boot()
+    assert site.wait_healthy() is survivor
+    assert [value(site, host) for host in site.hosts] == ["new"] * 3
+
+
+def test_lost_hosts_return_with_their_old_state(site: Generated) -> None:
+    *lost, survivor = site.hosts
+    for host in lost:
+        host.power_off()
+    wait_until(lambda: site.operate("rescue", NAME, "--fenced").returncode == 0, "it is accepted", seconds=120)
+    write(site, survivor, "new")
+    for host in lost:
+        host.boot()
+    assert (site.wait_healthy(), value(site, lost[0])) == (survivor, "new")
+
+
+@pytest.mark.parametrize("unbooted", [{"hosts": 5, "sites": "aaabb"}], indirect=True, ids=["five hosts"])
+def test_a_site_is_lost(site: Generated) -> None:
+    """The procedure of docs/zones.md."""
+    site_a, site_b = site.hosts[:3], site.hosts[3:]
+    for host in site_a:
+        rebuild(host)
+    wait_until(lambda: site.operate("rescue", NAME, "--fenced", "--plan").returncode == 0, "it has a plan", seconds=120)
+    operate(site, "rescue", NAME, "--fenced")
+    (promoted,) = (host for host in site_b if site.info(host)["role"] == "master")
+    assert value(site, promoted) == "old"
+    write(site, promoted, "new")
+    for host in site_a:
+        host.boot()
+    assert (site.wait_healthy(), value(site, site_a[0])) == (promoted, "new")
+
+
+def test_a_durable_master_runs_without_enough_replicas(site: Generated) -> None:
+    """The procedure of docs/durability.md."""
+    master, *replicas = site.hosts
+    for host in replicas:
+        host.services["server"].end(signal.SIGKILL)
+    wait_until(lambda: site.operate("rescue", NAME, "--fenced").returncode == 0, "it is accepted", seconds=120)
+    write(site, master, "new")
+    for host in replicas:
+        host.services["server"].start()
+    assert value(site, site.wait_healthy()) == "new"
+    assert site.call(master, SERVER_PORT, "CONFIG", "GET", "min-replicas-to-write")[1] == "1"
+
+
 def test_a_rescue_is_repeated_after_the_survivors_reboot(site: Generated) -> None:
     survivor = rescue_last_host(site)
     survivor.power_off()
@@ -149,6 +202,14 @@ def test_several_servers_accept_writes(site: Generated) -> None:
         site.call(host, SERVER_PORT, "REPLICAOF", survivor.address, SERVER_PORT)
         host.services["sentinel"].start()
     assert value(site, site.wait_healthy()) == "new"
+
+
+@AVAILABLE
+def test_a_partition_leaves_two_masters(site: Generated) -> None:
+    site.partition(old := site.hosts[0])
+    assert "Repair the network" in wait_cause(site, "split-brain")["step"]
+    site.heal(old)
+    assert site.wait_healthy() is not old
 
 
 def test_no_replica_can_be_promoted(site: Generated) -> None:
@@ -208,6 +269,34 @@ def test_a_sentinels_state_file_is_corrupt(site: Generated) -> None:
     wait_until(lambda: f"mv {state} {state}.corrupt" in sentinel.out_path.read_text(), "it names the step", seconds=120)
     state.rename(f"{state}.corrupt")
     assert value(site, site.wait_healthy()) == "old"
+
+
+def test_most_sentinels_have_a_corrupt_state_file(site: Generated) -> None:
+    operate(site, "switchover", NAME)
+    master = site.wait_healthy()
+    for host in site.hosts[:2]:
+        monitor_anew(host, master)
+    for host in site.hosts[:2]:
+        host.services["sentinel"].start()
+    assert (site.wait_healthy(), value(site, master)) == (master, "old")
+
+
+@pytest.mark.skipif(not Path("/dev/loop-control").exists(), reason="needs loop devices")
+def test_a_data_disk_is_full(unbooted: Generated) -> None:
+    host = unbooted.hosts[0]
+    disk = Volume(host.data.parent, host.machine.directory / "data.img", megabytes=256)
+    try:
+        host.install()
+        site = start(unbooted)
+        disk.fill(0)
+        with suppress(OSError, NotYet):
+            site.call(host, SERVER_PORT, "SET", "large", "x" * 100_000, user="app")
+        assert "Free space" in wait_cause(site, "data-disk")["step"]
+        disk.free()
+        assert value(site, site.wait_healthy()) == "old"
+    finally:
+        host.power_off()
+        subprocess.run(["umount", "--lazy", disk.path], check=True)
 
 
 @pytest.mark.parametrize("slow_hosts", [1, 3])

@@ -176,14 +176,20 @@ class Host:
 class Generated:
     """A deployment of the master `NAME`. `outside` is the machine of operators and applications."""
 
-    def __init__(self, directory: Path, machines: Sequence[Machine], programs: Programs, settings: str) -> None:
+    def __init__(
+        self, directory: Path, machines: Sequence[Machine], programs: Programs, settings: str, sites: str = ""
+    ) -> None:
+        """`sites` has a letter for each host: its zone, into which only an operator may move the master."""
         self.programs = programs
         *members, self.outside = machines
         self.folder = directory / NAME
         self.ca = self.folder / "ca.crt"
         inventory = directory / f"{NAME}.toml"
+        hosts = [json.dumps(one.address) for one in members]
+        if sites:
+            hosts = [f'{{ address = {one}, zone = "{zone}" }}' for one, zone in zip(hosts, sites, strict=True)]
         inventory.write_text(
-            f"hosts = {json.dumps([one.address for one in members])}\n"
+            f"hosts = [{', '.join(hosts)}]\nexclude_zones = {json.dumps(sorted({*sites}))}\n"
             f'certificate_names = ["{self.outside.address}"]\n[masters.{NAME}]\n{settings}\n'
         )
         done = subprocess.run([*programs.product, "init", str(inventory)], capture_output=True, text=True, check=False)
@@ -268,8 +274,10 @@ class Generated:
 
 
 @contextmanager
-def open_generated(directory: Path, flavour: Flavour, settings: str = "", *, hosts: int = 3) -> Iterator[Generated]:
+def open_generated(
+    directory: Path, flavour: Flavour, settings: str = "", *, hosts: int = 3, sites: str = ""
+) -> Iterator[Generated]:
     """Hosts from 10.0.0.1 on, not yet booted, and one more machine. `settings` are lines of the master's table in the
     inventory. The `flavour` needs TLS."""
     with open_machines(directory, [*"abcdefg"[:hosts], "outside"]) as machines:
-        yield Generated(directory, machines, Programs(flavour.binary), settings)
+        yield Generated(directory, machines, Programs(flavour.binary), settings, sites)
