@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import ConfigError, StartupError
 from trio_sentinel.files import exists, read_small
-from trio_sentinel.wire.conf import Configuration, load_configuration, rewrite_configuration
+from trio_sentinel.wire.conf import Configuration, frame, load_configuration, rewrite_configuration
 from trio_sentinel.wire.conf.in_place import has_zeroed_statements
 from trio_sentinel.wire.conf.merge import merge
 
@@ -110,7 +110,7 @@ def merged_with_state(now: Configuration, operator: bytes, state_dir: str) -> Me
     else:
         merged = merge(_kept(old_operator, operator_path, now), now, _kept(old_state, state_path, now))
         state = rewrite_configuration(operator, merged, merged.snapshot)
-    return Merged(replace(_kept(state, state_path, now), warnings=now.warnings), state, operator)
+    return Merged(replace(_kept(state, state_path, now), warnings=now.warnings), frame.framed(state), operator)
 
 
 def load_one_file(
@@ -132,11 +132,13 @@ def save(merged: Merged) -> None:
     assert merged.configuration.path is not None
     state = Path(merged.configuration.path)
     for path, content in ((state, merged.state), (state.with_name(OPERATOR), merged.operator)):
+        old = disk.read_configuration(str(path), if_any=True)
         try:
-            if disk.read_configuration(str(path), if_any=True) != content:
+            if old != content:
                 disk.save_file(str(path), content)
         except OSError as error:
-            raise _unusable(str(state.parent), error) from error
+            if frame.unframed(old) != frame.unframed(content):  # two comments are no reason to stay down on a full disk
+                raise _unusable(str(state.parent), error) from error
 
 
 def _kept(text: bytes, path: str, now: Configuration) -> Configuration:
@@ -165,7 +167,7 @@ def _damage(path: str, state: bytes) -> str:
         return "The file is incomplete"
     if not state.endswith(b"\n"):  # it cannot be told from a cut in the middle of a number or a password
         return "The file is incomplete: its last line has no line end. If an editor has removed only that, add it"
-    return ""
+    return "The file is incomplete: its last lines are missing" if frame.is_truncated(state) else ""
 
 
 def _corrupt(path: str, error: ConfigError) -> ConfigError:

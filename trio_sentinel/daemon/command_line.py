@@ -110,13 +110,14 @@ def _read_stdin() -> bytes:
 def export(command: CommandLine) -> bytes:
     """The configuration with the state as one file, which the stock programs load, too. Raises as `load` does."""
     from trio_sentinel.adapters import state_dir
+    from trio_sentinel.wire.conf.frame import unframed
 
     assert command.path is not None
     stdin = _read_stdin() if command.stdin else None
     state = state_dir_of(command)
     if state is None:
         return state_dir.load_one_file(command.path, options=command.options, stdin=stdin, open_log=False)[1]
-    return state_dir.load(command.path, state, options=command.options, stdin=stdin, open_log=False).state
+    return unframed(state_dir.load(command.path, state, options=command.options, stdin=stdin, open_log=False).state)
 
 
 def state_dir_of(command: CommandLine) -> str | None:

@@ -7,14 +7,15 @@ import os
 import stat
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk, state_dir
 from trio_sentinel.errors import ConfigError, StartupError
-from trio_sentinel.model.values import RunId
-from trio_sentinel.wire.conf import Configuration, rewrite_configuration
+from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.wire.conf import Configuration, Rewriter, frame, rewrite_configuration
 
 ME = RunId("a" * 40)
 
@@ -60,7 +61,7 @@ def test_the_first_start_writes_one_complete_file(conf: Path) -> None:
     configuration = start(conf, "--timeout", "9")
     assert configuration.path == str(state(conf) / "sentinel.conf")
     text = (state(conf) / "sentinel.conf").read_text()
-    assert text == (state(conf) / "operator.conf").read_text()
+    assert text.encode() == frame.framed((state(conf) / "operator.conf").read_bytes())
     assert {"# ours", "port 7", "loglevel debug", "timeout 9", "sentinel parallel-syncs m 3"} <= set(text.splitlines())
     assert not [line for line in text.splitlines() if line.startswith("include")]
     assert {stat.S_IMODE(path.stat().st_mode) for path in state(conf).iterdir()} == {0o600}
@@ -202,10 +203,33 @@ def test_a_bad_line_in_a_configuration_that_holds_the_state_points_to_the_manual
     assert "docs/troubleshooting.md" in caught.value.hint
 
 
-@pytest.mark.xfail(strict=True, reason="the state has no end marker, so whole lines after current-epoch can be missing")
-def test_a_state_that_has_lost_its_last_line_is_refused(conf: Path) -> None:
+@pytest.mark.parametrize("rewrite", [rewrite_configuration, Rewriter().rewrite], ids=["in full", "by patching"])
+def test_a_state_that_has_lost_its_last_lines_is_refused(conf: Path, rewrite) -> None:
+    configuration, path = start(conf), state(conf) / "sentinel.conf"
+    for count in range(3):  # each new replica is appended
+        master = replace(configuration.snapshot.masters[0], replicas=(Address("::1", 2), Address("::1", 3))[:count])
+        path.write_bytes(rewrite(path.read_bytes(), configuration, replace(configuration.snapshot, masters=(master,))))
+    lines = path.read_bytes().splitlines(keepends=True)
+    for kept in range(len(lines)):
+        path.write_bytes(b"".join(lines[:kept]))
+        with pytest.raises(ConfigError, match="incomplete"):
+            start(conf)
+
+
+def test_a_state_without_an_end_marker_is_loaded_and_gets_one_when_there_is_space(conf: Path, monkeypatch) -> None:
     run(start(conf), 57)
     path = state(conf) / "sentinel.conf"
-    path.write_bytes(b"".join(path.read_bytes().splitlines(keepends=True)[:-1]))
-    with pytest.raises(ConfigError):
-        start(conf)
+    path.write_bytes(frame.unframed(whole := path.read_bytes()))
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "fsync", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+        assert start(conf).snapshot.current_epoch == 57
+    assert start(conf).snapshot.current_epoch == 57
+    assert path.read_bytes() == whole
+
+
+def test_lines_that_another_release_has_appended_after_the_end_marker_count(conf: Path) -> None:
+    run(start(conf), 57)
+    with open(path := state(conf) / "sentinel.conf", "ab") as file:
+        file.write(b"sentinel known-replica m 127.0.0.1 2\n")
+    assert start(conf).snapshot.masters[0].replicas == (Address("127.0.0.1", 2),)
+    assert path.read_bytes().endswith(b" 2\n" + frame.LAST)

@@ -12,6 +12,7 @@ from itertools import zip_longest
 from msgspec import Struct
 
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
+from trio_sentinel.wire.conf import frame
 from trio_sentinel.wire.conf.load import Configuration
 from trio_sentinel.wire.conf.rewrite import (
     MARKER,
@@ -130,5 +131,8 @@ def _patched(last: _Written, now: Snapshot) -> bytes | None:
             return None
     if not all(edits.compare(removed, None) for removed in known.values()):
         return None
-    lines = edits.apply(last.content.split(b"\n"))
-    return None if lines is None else b"\n".join(lines) + b"\n"
+    lines = edits.apply(frame.unframed(last.content).split(b"\n"))
+    if lines is None:
+        return None
+    content = b"\n".join(lines) + b"\n"
+    return frame.framed(content) if frame.is_framed(last.content) else content

@@ -22,7 +22,7 @@ from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire import overrides
 from trio_sentinel.wire.acl.file import default_user, line_words
-from trio_sentinel.wire.conf import directives, ledger
+from trio_sentinel.wire.conf import directives, frame, ledger
 from trio_sentinel.wire.conf.directives import INT_MAX, Directives
 from trio_sentinel.wire.conf.load import Configuration
 from trio_sentinel.wire.conf.statements import GLOBAL_WORDS, MASTER_WORDS
@@ -134,7 +134,7 @@ def rewrite_configuration(
             left out; for a master ``resolve-hostnames yes`` is written, because the next start must succeed.
     """
     snapshot = loadable(snapshot, resolved)
-    page = _read_page(old, configuration)
+    page = _read_page(frame.unframed(old), configuration)
     lines = [
         *_general(page, configuration),
         *_user_lines(configuration.directives),
@@ -143,7 +143,7 @@ def rewrite_configuration(
     page.put(lines)
     if snapshot.orders:
         page.lines += (b"", *overrides.lines(snapshot.orders))
-    return page.content()
+    return frame.framed(page.content()) if frame.is_framed(old) else page.content()
 
 
 # ---------------------------------------------------------------- reading the old file
