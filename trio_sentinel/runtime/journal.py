@@ -177,10 +177,18 @@ class Journal:
         """Write what is new and answer `ask`, until cancelled."""
         async with trio.open_nursery() as self._tasks:
             task_status.started()
-            await self._services.run(JOURNAL, trio.sleep_forever if self._make_store is None else self._write_all)
+            if self._make_store is None:
+                await self._services.run(JOURNAL, trio.sleep_forever)
+            try:
+                await self._services.run(JOURNAL, self._write_all)
+            except* trio.Cancelled:
+                self._note(STOPPED, "sentinel stopped")
+                raise
+            finally:
+                await self._save_and_close()
 
     async def _write_all(self) -> None:
-        """What is unsaved at the end is saved on the way out."""
+        """One run of the optional service. Its end is not the sentinel's: an exception ends it too."""
         try:
             while True:
                 await self._unsaved.wait_value(True)
@@ -190,19 +198,21 @@ class Journal:
                 if not await self._save():
                     await trio.sleep(RETRY_S)
                     self._unsaved.value = True
-        except trio.Cancelled:
-            self._note(STOPPED, "sentinel stopped")
-            raise
         finally:
-            self._unsaved.value = True  # for a restart after an exception
-            with trio.move_on_after(LAST_WRITE_S, shield=True) as end:
+            self._unsaved.value = self._has_unsaved_loss.value = True  # a restart saves immediately
+
+    async def _save_and_close(self) -> None:
+        """The service may be awaiting its restart, so its exception may come again. That must not fail the stop."""
+        with trio.move_on_after(LAST_WRITE_S, shield=True) as end:
+            with self._services.last_attempt(JOURNAL):
                 await self._save()
-                if self._store is not None:
-                    self._is_open = False
+            if self._store is not None:
+                self._is_open = False
+                with self._services.last_attempt(JOURNAL):
                     await self._in_thread(self._store.close)
-            if end.cancelled_caught and self._store is not None:
-                # The disk is slow: the file is closed when the thread that still writes has ended.
-                threading.Thread(target=self._alone, args=(self._store.close,), daemon=True).start()
+        if end.cancelled_caught and self._store is not None:
+            # The disk is slow: the file is closed when the thread that still writes has ended.
+            threading.Thread(target=self._alone, args=(self._store.close,), daemon=True).start()
 
     async def _in_thread[T](self, work: Callable[[], T]) -> T:
         """One call after the other. A disk that does not answer holds the thread, not its caller."""
@@ -228,6 +238,9 @@ class Journal:
                     self._log(Level.WARNING, f"The journal is kept in memory only: {reason}. {REMEDY}")
                 self._problem = reason
                 return False
+            except Exception:
+                self._is_open = False  # a transaction may be open
+                raise
             if self._problem is not None:
                 self._problem = None
                 lost = f"{self._lost} entries were lost" if self._lost else "nothing was lost"

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import traceback
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import Final
 
 import trio
@@ -76,6 +77,16 @@ class OptionalServices:
                 self.fail(name, error)
 
         return call
+
+    @contextmanager
+    def last_attempt(self, name: str) -> Iterator[None]:
+        """Code of the service that runs after `run` has ended. Its exception is only logged."""
+        try:
+            yield
+        except Exception as error:
+            if not self._restarts:
+                raise
+            self._log(Level.WARNING, f"Optional service failed: {name}: {type(error).__name__}: {error}")
 
     async def _run_once(self, name: str, serve: Callable[[], Awaitable[None]]) -> None:
         async with trio.open_nursery() as nursery:

@@ -31,6 +31,7 @@ from trio_sentinel.reports.history import FailoverRecord, HistoryReport, Journal
 from trio_sentinel.reports.journal import RECHECKED, degraded_masters
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.runtime import journal as runtime_journal
+from trio_sentinel.runtime import optional_services
 from trio_sentinel.runtime.clients.admission import admit
 from trio_sentinel.runtime.clock import TrioClock
 from trio_sentinel.runtime.journal import Journal
@@ -167,6 +168,8 @@ class Recorder:
 
     store: FakeStore = Factory(FakeStore)
     lines: list[str] = Factory(list)
+    restarts: bool = False
+    services: OptionalServices = field(init=False)
     journal: Journal = field(init=False)
 
     def __attrs_post_init__(self) -> None:
@@ -175,8 +178,8 @@ class Recorder:
         def log(level: object, line: str) -> None:
             self.lines.append(line)
 
-        services = OptionalServices(log, lambda failed: None, restarts=False)
-        self.journal = Journal(state, TrioClock(), log, lambda: self.store, services)
+        self.services = OptionalServices(log, lambda failed: None, restarts=self.restarts)
+        self.journal = Journal(state, TrioClock(), log, lambda: self.store, self.services)
 
     def hear(self, port: int) -> None:
         event = found_down(port)
@@ -251,6 +254,26 @@ async def test_a_file_that_is_written_beyond_the_end_is_closed_afterwards(
     assert not one.store.closed.is_set()
     one.store.hangs.set()
     assert await trio.to_thread.run_sync(one.store.closed.wait, 60)
+
+
+@pytest.mark.parametrize("still_fails", [False, True])
+async def test_a_journal_that_awaits_its_restart_is_saved_at_a_stop(quick: None, monkeypatch, still_fails) -> None:
+    monkeypatch.setattr(optional_services, "FIRST_DELAY_S", 3600)
+    monkeypatch.setattr(runtime_journal, "LAST_WRITE_S", 60)
+    one = Recorder(restarts=True)
+    async with running(one):
+        one.hear(1)
+        await one.wait_kept(1)
+        one.services.fail(runtime_journal.JOURNAL, ValueError("a bug"))
+        while not one.lines:
+            await trio.sleep(0.01)
+        one.hear(2)
+        if still_fails:
+            monkeypatch.setattr(FakeStore, "write", lambda *_: 1 / 0)
+    kept = [entry.event for entry in one.store.kept.values()]
+    assert kept == (["+sdown"] if still_fails else ["+sdown", "+sdown", STOPPED])
+    assert one.store.closed.is_set()
+    assert ("ZeroDivisionError" in one.lines[-1]) == still_fails
 
 
 async def test_what_is_lost_is_counted(quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
