@@ -176,8 +176,10 @@ def convert_dump(conf: ServerConf) -> Path | None:
     try:
         copy_as_aof(dump, draft)
         if (aside := make_aside(conf, aof_files(conf))) is not None:
+            _write_outdated(conf)
             move_aside(conf, aof_files(conf), aside)
         forget_stop(conf)
+        sync(dump.parent)
         draft.replace(conf.aof_file)
     finally:
         with suppress(OSError):
@@ -230,6 +232,32 @@ def sizes_at_stop(conf: ServerConf) -> str | None:
 def forget_stop(conf: ServerConf) -> None:
     """The files of the last stop are being replaced. Raises OSError."""
     stop_file(conf).unlink(missing_ok=True)
+    _outdated_file(conf).unlink(missing_ok=True)
+
+
+def _outdated_file(conf: ServerConf) -> Path:
+    """The dump and the append-only files that it is replacing. They move one by one, and those that a crash leaves
+    behind no longer match the record of the last stop."""
+    return Path(f"{conf.aof_file}.outdated")
+
+
+def _identities(conf: ServerConf) -> set[str]:
+    """Raises OSError."""
+    return {_dump_identity(conf), *(f"{name_of(conf, path)!a} {path.stat().st_size}" for path in aof_files(conf))}
+
+
+def _write_outdated(conf: ServerConf) -> None:
+    if not _is_listed_as_outdated(conf):  # or a second crash could leave the list empty
+        (record := _outdated_file(conf)).write_text("".join(f"{one}\n" for one in sorted(_identities(conf))))
+        sync(record)
+        sync(record.parent)
+
+
+def _is_listed_as_outdated(conf: ServerConf) -> bool:
+    with suppress(OSError):
+        listed = _outdated_file(conf).read_text("ascii", "replace").splitlines()
+        return _identities(conf) <= set(listed)
+    return False
 
 
 class _Stop(NamedTuple):
@@ -301,6 +329,8 @@ def _has_aof(conf: ServerConf) -> bool:
 def _is_aof_outdated(conf: ServerConf) -> bool:
     """Whether the server has run with ``appendonly no`` in between, as after a rollback: only its dump has changed
     since the last stop. The dump's time is no evidence, because clocks are set back."""
+    if _is_listed_as_outdated(conf):
+        return True
     stop = _read_stop(conf)
     if stop is None or has_no_keys(_head(Path(conf.dump))):
         return False

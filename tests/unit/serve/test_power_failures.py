@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
+import shutil
 from itertools import count
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from tests.unit.serve.records import note_start, note_stop, was_stop_noted
-from tests.unit.serve.test_data_files import dump, prepare, restore
+from tests.unit.serve.test_data_files import dump, prepare, restore, write_aof
 from tests.unit.serve.test_restore import Killed, fail_at, stopped_master
 from trio_sentinel.serve import data_files
 from trio_sentinel.serve.prepare import consume_signal_file
@@ -115,3 +117,30 @@ def test_an_interrupted_conversion_is_repeated_in_any_directory_order(
         prepare(conf)
         assert [path.read_bytes() for path in data_files.aof_files(conf)] == [Path(conf.dump).read_bytes()]
         assert len([*directory.glob("replaced-*/appendonlydir/*")]) == 3
+
+
+@pytest.mark.parametrize("has_manifest", [False, True])
+def test_an_interrupted_conversion_keeps_no_outdated_file_of_redis_6(tmp_path: Path, monkeypatch, has_manifest) -> None:
+    monkeypatch.setattr(os, "fsync", lambda _: None)
+    for step in count():
+        conf = stopped_master(tmp_path / str(step))
+        if not has_manifest:
+            shutil.rmtree(conf.aof_dir)
+        Path(conf.aof_file).write_bytes(b"*3 SET a 0")
+        note_stop(conf)
+        Path(conf.dump).write_bytes(newer := dump(later_s=60))
+        was_killed = fail_at(step, Killed(), data_files.convert_dump, conf)
+        prepare(conf)
+        assert [path.read_bytes() for path in data_files.aof_files(conf)] == [newer]
+        assert data_files.uses_aof(conf)
+        if not was_killed:
+            break
+
+
+def test_a_file_that_has_grown_since_an_interrupted_conversion_is_not_outdated(tmp_path: Path, monkeypatch) -> None:
+    conf = with_newer_dump(tmp_path)
+    monkeypatch.setattr(data_files, "move_aside", Mock(side_effect=Killed))
+    with pytest.raises(Killed):
+        data_files.convert_dump(conf)
+    write_aof(conf, b"the server has run without serve")
+    assert data_files.uses_aof(conf)
