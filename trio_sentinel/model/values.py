@@ -267,6 +267,7 @@ class RelayAnswer(enum.Enum):
     USABLE = "it would serve clients as a master with enough replicas"
     OTHER = "it reacts, but does not know the probe"
     DENIED = "its server refuses its credentials or its commands"
+    """Or it cannot connect its clients to that server."""
     SILENT = "only its kernel accepts connections"
     UNREACHABLE = "no connection can be opened"
 

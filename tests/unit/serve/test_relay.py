@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import errno
+from functools import partial
+
 import pytest
 import trio
 
-from tests.unit.serve.fake_network import is_ended_by_peer, send_fin
+from tests.unit.serve.fake_network import Socket, is_ended_by_peer, send_fin
 from tests.unit.serve.relayed import CONF, ELSEWHERE, HERE, LOOPBACK, OK, PUBLIC, SENTINELS, Relayed, settle
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.servers.durable import fence
@@ -441,6 +444,28 @@ async def test_the_first_probe_reports_a_denied_barrier(relay, autojump_clock, e
     await client.ask("SET a 1")
     await sentinel.send(relay_probe.REQUEST)
     assert await sentinel.read() == answer
+
+
+@pytest.mark.parametrize(
+    ("error", "answer"), [(errno.EADDRNOTAVAIL, relay_probe.DENIED), (errno.ECONNREFUSED, relay_probe.USABLE)]
+)
+async def test_the_probe_fails_while_the_relay_cannot_connect_its_clients(
+    relay, autojump_clock, monkeypatch, error, answer
+):
+    """A server that refuses connections is down, which is not the relay's fault."""
+
+    async def probe_after_a_failure(*, then) -> bytes:
+        with monkeypatch.context() as patch:
+            patch.setattr(Socket, "connect_ex", lambda *_: error)
+            assert await (client := relay.connect()).ask("SET a 1") == b"" and client.is_closed
+        await then()
+        await (sentinel := relay.connect()).send(relay_probe.REQUEST)
+        return await sentinel.read()
+
+    await relay.client()
+    assert await probe_after_a_failure(then=settle) == answer
+    assert await probe_after_a_failure(then=relay.client) == relay_probe.USABLE
+    assert await probe_after_a_failure(then=partial(trio.sleep, 1.1)) == relay_probe.USABLE
 
 
 async def test_the_metrics_show_w_and_how_long_the_replicas_took(relay, autojump_clock):

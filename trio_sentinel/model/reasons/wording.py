@@ -560,7 +560,7 @@ class Code(enum.Enum):
         "The relay is unusable: {relay} accepts connections, but serve does not answer",
         "Restart serve on {host}, and check that it has enough CPU and memory")
     RELAY_DENIED = ("relay-unusable/denied",
-        "The relay is unusable: the server refuses the credentials or the commands of {relay}",
+        "The relay is unusable: the server refuses the credentials or commands of {relay}, or it has no local ports",
         "The log of serve on {host} has the error, and docs/relay.md lists the required permissions")
     RELAY_CHOICE = ("relay-unusable/rank",
         "More sentinels can use the relay of the chosen one", "Fix the problem that is listed for it")

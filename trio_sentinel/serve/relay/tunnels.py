@@ -34,6 +34,8 @@ TOTAL_BYTES: Final = 64 * 1024 * 1024
 FIRST_BYTES_S: Final = 1.0
 WARN_S: Final = 60.0
 """Without a local port or a file descriptor, every new client fails. That is logged this often."""
+FAILED_S: Final = 1.0
+"""It also fails the probes for this long, or until a client is connected. One failure is too short for a switchover."""
 UNPROBED_S, USED_S = 1.5, 60.0
 """Each sentinel probes once a second. A pool of connections may be idle for a while."""
 SWEEP_S: Final = 1.0
@@ -87,6 +89,9 @@ class Tunnel:
         self._dialing = reactor.dial((self._client.local_host, port), self._connected, on_failed=self._not_connected)
 
     def _not_connected(self, reason: str) -> None:
+        assert self._dialing is not None
+        if not self._dialing.refused:  # else the server is down, and the sentinels see that themselves
+            self._all.failed_at_s = trio.current_time()
         if self.accepted_at_s >= self._all.warn_at_s:
             self._all.warn_at_s = self.accepted_at_s + WARN_S
             self._all.warn(f"The relay cannot connect a client to the server: {reason}")
@@ -95,6 +100,7 @@ class Tunnel:
     def _connected(self, server: Transport) -> Handler:
         assert isinstance(server, SocketTransport)
         self._server, self._dialing = server, None
+        self._all.failed_at_s = -math.inf
         self.resume()
         return _Callbacks(self._hold, self._server_ended, self.resume, self._server_ended)
 
@@ -207,6 +213,8 @@ class Tunnels:
     answer_probe: Callable[[], bytes]
     warn: Callable[[str], None]
     warn_at_s: float = 0.0
+    failed_at_s: float = -math.inf
+    """When the relay failed to connect a client to the server, if it has connected none since."""
     holds_requests: bool = False
     """Whether requests are held back. The term decides that anew at each check."""
     waiting: dict[Tunnel, None] = Factory(dict)
@@ -242,6 +250,7 @@ class Tunnels:
         """The reply to a probe. The sentinel on this host learns whether only clients pass the firewall."""
         now_s, reply, served = trio.current_time(), self.answer_probe(), self._served
         self._served = None
+        reply = relay_probe.DENIED if now_s - self.failed_at_s < FAILED_S else reply
         self._used_at_s = now_s if served is not None and served.is_remote else self._used_at_s
         self._probed_at_s = now_s if probe.is_remote else self._probed_at_s
         has_only_clients = now_s - self._probed_at_s > UNPROBED_S and now_s - self._used_at_s <= USED_S
