@@ -199,6 +199,15 @@ def power_cut(cluster: Cluster, *, missing: int) -> None:
     cluster.world.run_for(40_000)
 
 
+@pytest.mark.long
+def test_the_report_on_a_promoted_file_does_not_limit_the_loss_to_a_second() -> None:
+    cluster = running(durable=0)
+    power_cut(cluster, missing=0)
+    cluster.world.run_for(400_000)
+    (summary,) = {one.summary for one in reports(cluster)}
+    assert "If it was lagging, the loss can be much more than a second" in summary
+
+
 def after_a_missed_power_cut(seed: int, durable: int) -> Cluster:
     """The third host misses the recovery from a power failure, and is back for a clean restart of the others."""
     cluster = running(seed, durable=durable)

@@ -29,7 +29,9 @@ FLUSHED: Final = "it had flushed every write before acknowledging it"
 OF_A_FLUSHED_REPLICA: Final = "a restarted replica was promoted, and the old master may have had later writes"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
-OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
+OF_A_REPLICA: Final = (
+    "a replica was promoted with only its append-only file. If it was lagging, the loss can be much more than a second"
+)
 RESTORED: Final = "an operator restored a backup, which replaced all data"
 SET_ASIDE: Final = "serve has moved any previous files to replaced-TIME/ in the data directory (see its log)"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
