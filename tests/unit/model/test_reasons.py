@@ -1028,6 +1028,10 @@ def the_address_of_a_replica_was_given_to_somebody_else() -> Given:
     return somebody_else_at(R1)
 
 
+def test_the_hint_on_a_foreign_server_names_a_port_mapping_before_the_command_that_deletes_data() -> None:
+    assert "replica-announce-port" in Code.FOREIGN_SERVER.hint.partition("may be deleted")[0]
+
+
 @situation(
     Code.FOREIGN_MASTER,
     Note.DOWN_SOON.text.format(text="master: A different server has been at the master's address for 3 s", limit="5 s"),

@@ -402,8 +402,9 @@ class Code(enum.Enum):
         "replica-announce-port, if ports are mapped). Then, on each sentinel: SENTINEL RESET {master}")
     FOREIGN_SERVER = ("foreign-server",
         "{who} does not belong to this master, and is left alone: {evidence}",
-        "If it belongs to another deployment, no action is needed. If it is yours and its data may be deleted: "
-        + ATTACH)
+        "If a replica behind NAT or a port mapping advertises this address, set its replica-announce-ip and "
+        "replica-announce-port. Otherwise, another deployment's server needs no action. If it belongs to this master "
+        "and its data may be deleted: " + ATTACH)
     MASTER_ALIVE = ("master-alive",
         "It is not in sync" + _ALIVE, "Give the sentinels the master's password: " + _AUTH_PASS)
     SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
