@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.sim.test_durable import report, with_files
 from tests.sim.test_reports_after_power_failures import boot, power_off
@@ -62,6 +63,21 @@ def test_hosts_that_return_against_the_operators_word_copy_the_survivor(seed: in
     made.advance(60)
     assert [made.role(one) for one in made.servers] == ["replica", "replica", "master"]
     assert not made.is_lost(written)
+
+
+def test_the_way_back_does_not_erase_a_survivor_that_has_replaced_a_lost_host(monkeypatch) -> None:
+    monkeypatch.setattr(deployment, "SENTINEL_HOST", deployment.SERVER_HOST)
+    made = with_files(flushes=True, down_after_s=3)
+    lose(made, 0, 1)
+    assert rescue(made, "s3") is None
+    made.advance(3)
+    state = made._sentinel("s3").engine.state
+    what, known = next((what, one) for what, one in state.standing.items() if one.order.place)
+    earlier = replace(what, sentinel="a" * 40)
+    state.standing[earlier] = replace(
+        known, order=replace(known.order, what=earlier, place=made._sentinel("s3").address)
+    )
+    assert "Set up 192.0.2.1, 192.0.2.2 again" in report(made, "s3").diagnosis.step
 
 
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:

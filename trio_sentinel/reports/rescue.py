@@ -11,6 +11,7 @@ from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, lag_bytes
 from trio_sentinel.model.servers.durable.choice import reachable
 from trio_sentinel.model.servers.overrides import unconfirmed
+from trio_sentinel.model.servers.overwrites import application_keys
 from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -76,8 +77,8 @@ def _listed(s: Situation, members: Sequence[Address]) -> str:
 
 
 def _promotion(s: Situation, master: Master, best: Address) -> Iterator[str]:
-    observed, name = s.server(master, best), shown(s.state, best)
-    keys = "an unknown number of keys" if observed.keys is None else counted(observed.keys, "key")
+    count, name = application_keys(s.server(master, best)), shown(s.state, best)
+    keys = "an unknown number of keys" if count is None else counted(count, "key")
     refused = ranking_for(s, master, Purpose.AUTOMATIC).refused.get(best)
     why = "" if refused is None else f". Normally it would be rejected: {refused.text}"
     yield f"{name} becomes the master, with {keys}{why}"

@@ -182,7 +182,8 @@ class Diagnostics:
             return
         if heard.reason.startswith(UNPROVEN) and (peer := self._subject(heard.link)) is not None:
             if peer.name not in self._unproven:
-                self._log(Level.WARNING, f"Ignoring all messages from {peer}: {heard.reason}")
+                hint = "" if heard.reason != UNPROVEN else ". If its host was rebuilt, this is just its old ID"
+                self._log(Level.WARNING, f"Ignoring all messages from {peer}: {heard.reason}{hint}")
             self._unproven.add(peer.name)
             return
         subject = self._subject(heard.link) if heard.reason.startswith(CANNOT_BIND) else None

@@ -135,6 +135,10 @@ class Damage:
         self.repairs: dict[tuple[str, Host], ExitStack] = {}
         """Closing one does that kind of repair."""
 
+    def has_its_disks(self, host: Host) -> bool:
+        """Whether it has neither lost nor replaced them in this round."""
+        return host not in self.lost and host not in self._hardware.replaced
+
     def rebuild(self, host: Host) -> None:
         self.lost.remove(host)
         self._hardware.replace_disks(host, ["server", "sentinel"])

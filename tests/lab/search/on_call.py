@@ -76,6 +76,8 @@ class Operator:
         if re.match(r"No action|Wait", words):
             return True
         named = [host for host in self._site.hosts if re.search(rf"{re.escape(host.address)}\b", words)]
+        if "on empty disks" in words and (intact := [one for one in named if damage.has_its_disks(one)]):
+            raise Wrong(f"status advises to erase {intact}, which is not lost: {words}")
         kinds = [kind for kind, pattern in REPAIRS.items() if re.search(pattern, words)]
         due = [
             (kind, host)

@@ -383,6 +383,17 @@ situation(
 )(after_a_rescue)
 
 
+@situation(
+    Code.SOLE_HOLDER, "failover: Only 192.0.2.3:6379 has the writes since the rescue, so no other server can replace it"
+)
+def the_last_host_is_rescued():
+    made = with_files(flushes=True, down_after_s=3)
+    lose(made, 0, 1)
+    rescue(made, "s3")
+    made.advance(3)
+    return made, "s3"
+
+
 @situation(Code.DATA_DISK_FULL, "master: The data disk of 192.0.2.3:6379 is full")
 def a_disk_is_full():
     made = deployment()

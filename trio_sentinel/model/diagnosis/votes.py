@@ -9,7 +9,7 @@ from trio_sentinel.model.decide.member_expiry import full_size
 from trio_sentinel.model.diagnosis import advice
 from trio_sentinel.model.diagnosis.members import is_unproven
 from trio_sentinel.model.diagnosis.quorum import Fit, fit
-from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.diagnosis.steps import own_host, shown
 from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import (
@@ -85,10 +85,14 @@ def no_spare(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
 
 
 def lost_hosts(s: Situation, master: Master) -> Iterator[Reason]:
-    """That sentinels which an operator has removed are not replaced yet."""
+    """That sentinels which an operator has removed are not replaced yet. The step erases disks, so it names no host
+    that runs: that may be the survivor, which has itself replaced a removed sentinel."""
     if master.voters >= (size := full_size(master)) or not has_lost_sentinels(s, master):
         return
-    hosts = {s.state.named_host(one.host) for one in vacant_places(s.state, master)}
+    servers = (s.server(master, one) for one in (master.address, *master.replicas))
+    running = [own_host(s, master), *(one.address.host for one in servers if one.command.open)]
+    places = (one.host for one in vacant_places(s.state, master))
+    hosts = {s.state.named_host(one) for one in places if not any(s.state.same_host(one, its) for its in running)}
     yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=listed(sorted(hosts)) or Phrase.LOST_HOSTS())
 
 

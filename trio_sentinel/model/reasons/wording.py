@@ -534,6 +534,9 @@ class Code(enum.Enum):
         "If the master failed now, the failover would wait for {servers}: {needed} servers with intact data must "
         "answer, and {count} could",
         "Bring the missing servers back, and let restarted ones catch up")
+    SOLE_HOLDER = ("missing-replica/master",
+        "Only {address} has the writes since the rescue, so no other server can replace it",
+        "Bring the missing servers back")
     HOLDERS_AWAY = ("missing-replica/outage",
         "A failover could lose confirmed writes, which may be only on servers that are unavailable: {servers}")
     UNCOMPARED_FILES = ("missing-replica/files",

@@ -86,8 +86,8 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
 
     # 0. After a rescue without replicas, the master alone has its writes, and no fence would stop it.
     if unconfirmed(s, master) and (own := known[master.address]) is not rule.Holder.DAMAGED:
-        is_missing = own is rule.Holder.MISSING
-        return Choice(None, holders.too_few(s, master, {master.address: own})) if is_missing else Choice(master.address)
+        refusal = because(Code.SOLE_HOLDER, address=master.address)
+        return Choice(None, refusal) if own is rule.Holder.MISSING else Choice(master.address)
 
     # 1. Each confirmed write must have reached a server that answers.
     are_enough = rule.may_choose(counted, replicas, waited=holders.may_be_given_up(s, master, known))
