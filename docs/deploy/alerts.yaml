@@ -154,12 +154,12 @@ groups:
           description: "`trio-sentinel history {{ $labels.master_name }}` shows how much, and when it was written."
 
       - alert: DataLossPossible
-        expr: max by (master_name) (increase(trio_sentinel_data_loss_reports_total{verdict="possible"}[1h])) > 0
+        expr: max by (master_name) (increase(trio_sentinel_data_loss_doubts_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           runbook: docs/loss-reports.md#how-data-loss-is-reported
-          summary: "A server of {{ $labels.master_name }} discarded a part of its stream, which may have had writes"
-          description: "`trio-sentinel history {{ $labels.master_name }}` shows how much."
+          summary: "A server of {{ $labels.master_name }} may have lost writes in the last hour"
+          description: "`trio-sentinel history {{ $labels.master_name }}` shows what is known."
 
       - alert: WritesAtRisk
         expr: min by (master_name) (trio_sentinel_failover_lag_bytes) > 16e6  # set this to the data loss you can accept

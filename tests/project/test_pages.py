@@ -97,8 +97,9 @@ def test_a_wrong_name_is_found() -> None:
     assert missing_code("`model/rankings.py`") == ["model/rankings.py"]
 
 
-def test_each_alert_names_its_procedure() -> None:
-    _, *alerts = (ROOT / "docs/deploy/alerts.yaml").read_text().split("- alert: ")
+@pytest.mark.parametrize("name", ["alerts.yaml", "helm/templates/metrics.yaml"])
+def test_each_alert_names_its_procedure(name: str) -> None:
+    _, *alerts = (ROOT / "docs/deploy" / name).read_text().split("- alert: ")
     for alert in alerts:
         ((page, anchor),) = re.findall(r"runbook: (\S+)#(\S+)", alert)
         assert anchor in anchors(ROOT / page), alert

@@ -80,6 +80,42 @@ def test_the_way_back_does_not_erase_a_survivor_that_has_replaced_a_lost_host(mo
     assert "Set up 192.0.2.1, 192.0.2.2 again" in report(made, "s3").diagnosis.step
 
 
+def test_a_surviving_hosts_server_that_starts_after_the_rescue_is_attached() -> None:
+    made = Deployment(sentinels=5, replicas=4, durable=2, down_after_s=3)
+    made.kill(made.servers[0])
+    lose(made, 2, 3, 4)
+    assert rescue(made, "s1") is None
+    made.advance(10)
+    made.restart(made.servers[0])
+    made.advance(25)
+    found = report(made, "s1")
+    links = [one.link for one in found.replicas if one.state == "ok"]
+    assert (found.state, found.writable, links) == ("ok", True, ["up"])
+
+
+def test_a_rescued_master_that_stops_is_started_and_rescued_again() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    lose(made, 0, 1)
+    assert rescue(made, "s3") is None
+    made.advance(3)
+    made.kill(made.servers[2])
+    made.advance(10)
+    assert report(made, "s3").diagnosis.step.startswith(f"Start {made.servers[2]}")
+    made.restart(made.servers[2])
+    made.advance(10)
+    assert report(made, "s3").diagnosis.command.startswith("trio-sentinel rescue")
+
+
+def test_a_majority_that_is_present_forgets_no_sentinel() -> None:
+    made = with_files(flushes=True, down_after_s=3)
+    for place in (made.sentinels[2], *made.servers[:2]):
+        made.kill(place)
+    made.advance(15)
+    assert rescue(made, "s1") is None
+    made.advance(5)
+    assert (report(made, "s1").writable, len(report(made, "s1").sentinels)) == (True, 3)
+
+
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
     made = with_files(flushes=True, down_after_s=3)
     made.kill(made.servers[2])

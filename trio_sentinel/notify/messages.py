@@ -10,6 +10,7 @@ from attrs import asdict, evolve, frozen
 
 from trio_sentinel.model.reasons.reason import Code, length
 from trio_sentinel.model.records.loss import written
+from trio_sentinel.model.servers.data.divergence import RESTARTED_EMPTY
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.terminal import printable
@@ -19,6 +20,7 @@ URGENCY: Final[tuple[MessageLevel, ...]] = ("failure", "warning", "info")
 MAX_LINES: Final = 20
 LOSS_TITLES: Final[dict[str, tuple[MessageLevel, str]]] = {
     "lost": ("failure", "writes were lost"),
+    "emptied": ("failure", "the data was lost in a restart"),
     "possible": ("warning", "writes may have been lost"),
     "unknown": ("warning", "unknown data loss"),
     "at-risk": ("warning", "the last second of writes may have been lost"),
@@ -112,7 +114,8 @@ def told_loss(loss: DataLoss, sentinel: str) -> Notice:
         lines.append(f"Not salvaged: {loss.not_salvaged}")
     if loss.where:
         lines.append(f"Where: {loss.where}")
-    level, what = LOSS_TITLES["at-risk" if loss.confirmed == "at-risk" else loss.verdict]
+    kind = "at-risk" if loss.confirmed == "at-risk" else loss.verdict
+    level, what = LOSS_TITLES["emptied" if RESTARTED_EMPTY in loss.amount else kind]
     title = f"{loss.master}: {what} on {loss.server}"
     return Notice(level=level, title=title, text="\n".join(lines), master=loss.master, data_loss=loss)
 

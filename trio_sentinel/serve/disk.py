@@ -28,7 +28,7 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.data_files import data_dir
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.own_server import OwnServer, Session
-from trio_sentinel.serve.sentinels import Sentinels, wait_named
+from trio_sentinel.serve.sentinels import STOPPING, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import number
 
@@ -87,7 +87,8 @@ class DiskWatch:
                 if (await sentinels.info(master) or {}).get("role") != "master":
                     return
                 await trio.sleep(PERIOD_S / 2)
-                self.needed_bytes *= trio.current_time() < end_s
+                if trio.current_time() >= end_s:
+                    self.needed_bytes = 0
             await self._report(sentinels, None)
 
     async def watch(self, server: OwnServer) -> None:
@@ -106,7 +107,8 @@ class DiskWatch:
                     failures, snapshots = 0, -1
                 elif own.get("master_sync_in_progress") == "0":
                     its = await server.info_of(source)
-                    failures += 0 <= snapshots < number(its, "sync_full")
+                    if 0 <= snapshots < number(its, "sync_full"):  # the master has begun one more, in vain
+                        failures += 1
                     snapshots, size = number(its, "sync_full", -1), number(its, "used_memory")
                     if failures >= FAILED_SNAPSHOTS and await self._look(size) is not None:
                         self.needed_bytes = size
@@ -119,7 +121,7 @@ class DiskWatch:
 
     async def _report(self, sentinels: Sentinels, fault: DiskFault | None) -> Address | None:
         """Set or end the drain, and return the master. The sentinels end a drain when they see a restart, so theirs is
-        compared each time."""
+        compared each time. An operator's drain stays, because it must outlast the fault."""
         if fault is not self._reported:
             text = "The data disk works again" if fault is None else f"This server cannot serve, because {fault}"
             self._log(Level.WARNING, f"{text}: {data_dir(self._conf)}")
@@ -134,7 +136,7 @@ class DiskWatch:
                 continue
             if fault is None and drains.get(address) in DiskFault:
                 await sentinels.order("RETURN", str(address), "REASON", "its data disk works again")
-            elif fault is not None and drains.get(address) != fault:
+            elif fault is not None and drains.get(address, STOPPING) in {STOPPING, *DiskFault} - {fault}:
                 await sentinels.drain(address, fault)
         return standing.address
 

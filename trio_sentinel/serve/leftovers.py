@@ -16,12 +16,14 @@ from trio_sentinel.serve.data_files import data_dir
 from trio_sentinel.serve.server_conf import ServerConf
 
 QUIET_S: Final = 1.0
-_UNFINISHED: Final = re.compile(r"temp-(?:rewriteaof-(?:bg-)?([0-9]+)\.aof|(?:[0-9]+\.)?([0-9]+)\.rdb)")
+_UNFINISHED: Final = re.compile(r"temp-(?:rewriteaof-(?:bg-)?([0-9]+)\.aof|(?:[0-9]+\.)?([0-9]{1,7})\.rdb)")
+"""A pid has at most seven digits, so a date in an operator's file name does not match."""
 
 
 async def remove_leftovers(conf: ServerConf, log: Log) -> None:
     """Before a start. The names have only a pid, and other servers may share the directory, even from another
-    container. So a file stays if its process has it open, or if it still grows."""
+    container. So a file stays if its process has it open, if it still grows, or if it is empty, as while a replica
+    waits for its snapshot."""
     with suppress(OSError):
         named = ((path, _UNFINISHED.fullmatch(path.name)) for path in data_dir(conf).iterdir())
         found = {path: path.stat() for path, match in named if match and not _is_open(path, match[1] or match[2])}
@@ -29,7 +31,7 @@ async def remove_leftovers(conf: ServerConf, log: Log) -> None:
             await trio.sleep(QUIET_S)
         for path, before in found.items():
             with suppress(OSError):
-                if path.stat().st_mtime_ns == before.st_mtime_ns:
+                if before.st_size and path.stat().st_mtime_ns == before.st_mtime_ns:
                     path.unlink()
                     log(Level.NOTICE, f"Removed {path}, which a killed process had not finished")
 

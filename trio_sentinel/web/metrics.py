@@ -21,7 +21,7 @@ from trio_sentinel.model.views import QuorumView
 from trio_sentinel.reports.failovers import FailoverReader
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
-from trio_sentinel.reports.losses import loss_in
+from trio_sentinel.reports.losses import is_alarming, loss_in
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.wire import answers
 from trio_sentinel.wire.documents import as_utf8
@@ -76,6 +76,9 @@ FAMILIES: Final = {
         "Data loss reports: lost, possible, none or unknown", (*_NAME, "verdict"), "counter"
     ),
     "trio_sentinel_data_loss_bytes_total": Family("Bytes of replication stream known to be lost", _NAME, "counter"),
+    "trio_sentinel_data_loss_doubts_total": Family(
+        "Reports that writes may be lost: possible, or unknown unless confirmed writes were kept", _NAME, "counter"
+    ),
     "trio_sentinel_replica_difference": Family(
         "1 for each difference between a replica and its master", (*_NAME, "replica_address", "code", "severity")
     ),
@@ -129,12 +132,14 @@ class LossCounts:
 
     def __init__(self) -> None:
         self.reports = Counter[str]()
-        self.bytes = 0
+        self.bytes = self.doubts = 0
         self._counted: dict[str, int] = {}
 
     def add(self, loss: DataLoss) -> None:
         """Bytes count once, however many servers lost them, and whether or not a salvage has found writes in them."""
         self.reports[loss.verdict] += 1
+        if is_alarming(loss) and (loss.verdict, loss.confirmed) != ("unknown", "kept") and loss.verdict != "lost":
+            self.doubts += 1
         if loss.verdict in ("lost", "possible"):
             before = self._counted.pop(loss.replid, 0)
             self._counted[loss.replid] = most = max(before, loss.bytes or 0)
@@ -319,6 +324,7 @@ def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:
     yield _family("trio_sentinel_data_loss_reports_total", [*reports], [*reports.values()])
     labels, sizes = [f"{{{label}}}" for label in counts], [it.bytes for it in counts.values()]
     yield _family("trio_sentinel_data_loss_bytes_total", labels, sizes)
+    yield _family("trio_sentinel_data_loss_doubts_total", labels, [it.doubts for it in counts.values()])
 
 
 def _family(name: str, labels: Sequence[str], values: Sequence[Value] | None = None) -> bytes:

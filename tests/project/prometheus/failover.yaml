@@ -108,6 +108,21 @@ tests:
               summary: A server of m lost writes in the last hour
               description: "`trio-sentinel history m` shows how much, and when it was written."
 
+  - name: after one minute a master restarts without its data
+    interval: 15s
+    input_series:
+      - {series: 'trio_sentinel_data_loss_doubts_total{instance="a", master_name="m"}', values: 0x3 1x40}
+    alert_rule_test:
+      - {alertname: DataLossPossible, eval_time: 45s, exp_alerts: []}
+      - alertname: DataLossPossible
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, master_name: m}
+            exp_annotations:
+              runbook: docs/loss-reports.md#how-data-loss-is-reported
+              summary: A server of m may have lost writes in the last hour
+              description: "`trio-sentinel history m` shows what is known."
+
   - name: a certificate is due for renewal after five minutes, and expires after ten
     interval: 1m
     input_series:

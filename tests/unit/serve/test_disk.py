@@ -54,9 +54,9 @@ def test_the_note_changes_only_for_a_lasting_and_clear_difference(times_ms, note
 
 
 async def test_only_the_unfinished_files_of_dead_processes_are_removed(conf, tmp_path: Path, autojump_clock) -> None:
-    dead = ["temp-rewriteaof-99999999.aof", "temp-rewriteaof-bg-99999999.aof", "temp-99999999.rdb"]
+    dead = ["temp-rewriteaof-9999999.aof", "temp-rewriteaof-bg-9999999.aof", "temp-9999999.rdb"]
     dead.append(f"temp-1700000000.{os.getpid()}.rdb")  # its pid is in use again
-    kept = [f"temp-{os.getpid()}.rdb", "temp-backup.rdb", "dump.rdb"]
+    kept = [f"temp-{os.getpid()}.rdb", "temp-backup.rdb", "temp-20270109.rdb", "dump.rdb"]
     for name in dead + kept:
         (tmp_path / name).write_bytes(b"data")
     descriptor = os.open(tmp_path / kept[0], os.O_RDONLY)

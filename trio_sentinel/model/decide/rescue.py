@@ -83,13 +83,15 @@ def _unseen_losses(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def lost_peers(master: Master) -> list[Peer]:
-    """The sentinels that FENCED removes from the vote."""
-    return [peer for peer in master.peers.values() if peer.s_down]
+    """The sentinels that FENCED removes from the vote: none, if the others are enough for an election."""
+    down = [peer for peer in master.peers.values() if peer.s_down]
+    return down if master.voters - len(down) < master.votes_needed else []
 
 
 def lacks_replicas(s: Situation, master: Master) -> bool:
     """Whether the servers that answer are too few for a durable master and its W replicas."""
-    return 0 < s.confirmations(master) >= len(choice.reachable(s, master))
+    replicas = s.confirmations(master)
+    return replicas > 0 and len(choice.reachable(s, master)) < 1 + replicas
 
 
 def voters(master: Master, *, fenced: bool) -> int:
@@ -189,6 +191,8 @@ def _signs_of_life(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.NOT_YET_LOST, sentinels=listed(sorted(pending)))
     if is_majority(1 + len(present), master.voters):
         return
+    # A host runs if its sentinel's hellos arrive, if its server answers, or if a replica still hears it as its master.
+    # A server says nothing about a sentinel whose host it shares with a survivor.
     servers = [s.server(master, one) for one in (master.address, *master.replicas)]
     answering = [one for one in servers if one.command.open and s.now_ms - one.last_ok_at_ms <= MAX_LAG_MS]
     shared = [one.local_host or "" for one in answering] + [master.peers[one].address.host for one in present]

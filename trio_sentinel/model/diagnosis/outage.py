@@ -225,7 +225,7 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
     if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
     if master.peers or master.replicas:  # else the master is the only way to discover them
-        yield from _without_election(s, master, lasting)
+        yield from _without_election(s, master, lasting, why_down)
     slow = problems.get(Code.SLOW_ROLE_CHANGE.code)
     if slow and slow_servers.are_awaited(s, master) and Code.PAUSED.code not in lasting:
         yield diagnosis(slow, step(Step.WAIT_FOR_DISK))
@@ -238,12 +238,16 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
     yield _waiting(s, master, blockers, slow or why_down)
 
 
-def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterator[Diagnosis]:
+def _without_election(s: Situation, master: Master, blockers: Reasons, why_down: Reason) -> Iterator[Diagnosis]:
     """Why no sentinel can be elected, although a majority is present."""
     missing = [shown(s.state, peer.address) for peer in master.peers.values() if silence.is_missing(s, peer)]
     too_few = _first(blockers, codes(Code.NO_QUORUM, Code.NO_MAJORITY, Code.QUORUM_TOO_HIGH))
-    if too_few and has_lost_sentinels(s, master) and rescue.is_offered(s, master):
-        yield diagnosis(too_few, step(Step.RESCUE, master=master.name))
+    if too_few and has_lost_sentinels(s, master):  # only another rescue can choose a master
+        last = step(Step.ELSE_RESCUE, master=master.name) if rescue.is_offered(s, master) else None
+        if master.address not in choice.reachable(s, master):
+            yield diagnosis(why_down, bring_back(s, master, [master.address]), last)
+        if last is not None:
+            yield diagnosis(too_few, step(Step.RESCUE, master=master.name))
     if too_few and missing and master.voters - len(missing) < master.votes_needed:
         yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)))
     if too_few and "majority" in too_few.fields:

@@ -91,9 +91,11 @@ def lost_hosts(s: Situation, master: Master) -> Iterator[Reason]:
         return
     servers = (s.server(master, one) for one in (master.address, *master.replicas))
     running = [own_host(s, master), *(one.address.host for one in servers if one.command.open)]
-    places = (one.host for one in vacant_places(s.state, master))
+    places = [one.host for one in vacant_places(s.state, master)]
     hosts = {s.state.named_host(one) for one in places if not any(s.state.same_host(one, its) for its in running)}
-    yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=listed(sorted(hosts)) or Phrase.LOST_HOSTS())
+    if hosts or not places:  # an earlier release has not recorded them
+        named = listed(sorted(hosts)) or Phrase.LOST_HOSTS()
+        yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=named)
 
 
 def _unauthenticated_peers(s: Situation, master: Master) -> list[str]:

@@ -1191,8 +1191,8 @@ class Step(enum.Enum):
         "older data, returning replicas copy that",)
     RUN_UNCONFIRMED = (
         "If those servers are lost for good, and you have made sure that they are off, accept unconfirmed writes. "
-        "This can lose writes: all of those, if the master fails",
-        "trio-sentinel rescue {master} --fenced")
+        "This can lose writes, because only the master then has them. To see what it would do",
+        "trio-sentinel rescue {master} --fenced --plan")
     RESCUE_FENCED = (
         "If those hosts are lost for good, and you have made sure that they are off, continue without them. This can "
         "lose writes, even confirmed ones, and causes a split brain if they still run. To see what it would do",

@@ -58,6 +58,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
+            runbook: docs/troubleshooting.md#why-did-it-not-fail-over
             summary: The master of {{ $release }} is down and has not been replaced
             description: "Run: {{ $run }} explain {{ .Values.sentinel.masterSet }}"
         - alert: MasterRefusesClients
@@ -65,6 +66,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
+            runbook: docs/troubleshooting.md#client-errors-readonly-noreplicas-noauth
             summary: "The master of {{ $release }} is up, but refuses writes or connections: {{ `{{ $labels.code }}` }}"
             description: "Run: {{ $run }} status"
         - alert: MasterRelayUnusable
@@ -72,6 +74,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
+            runbook: docs/relay.md#what-clients-see
             summary: Clients cannot use the relay of {{ $release }}, and no replica has taken over
             description: "Run: {{ $run }} status"
         - alert: DurableModeAtRisk
@@ -79,6 +82,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook: docs/reasons.md#reasons
             summary: "{{ `{{ $labels.address }}` }} of {{ $release }} has a problem: {{ `{{ $labels.code }}` }}"
             description: "Run: {{ $run }} status"
         - alert: WritesNotReplicated
@@ -86,6 +90,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
+            runbook: docs/troubleshooting.md#a-replica-lags-or-keeps-resynchronising
             summary: No replica of {{ $release }} receives the master's writes
             description: "Run: {{ $run }} status"
         - alert: DataConflict
@@ -93,6 +98,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
+            runbook: docs/troubleshooting.md#a-server-has-other-data-than-the-master
             summary: A server of {{ $release }} has data that the master lacks, and is kept detached
             description: "Run: {{ $run }} status"
         - alert: FailoverNotPossible
@@ -100,6 +106,7 @@ spec:
           for: 2m
           labels: {severity: critical}
           annotations:
+            runbook: docs/troubleshooting.md#why-did-it-not-fail-over
             summary: The master of {{ $release }} could not be replaced if it failed now
             description: "Run: {{ $run }} explain {{ .Values.sentinel.masterSet }}"
         - alert: ReplicaMissing
@@ -107,6 +114,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
+            runbook: docs/troubleshooting.md#a-sentinel-or-server-does-not-start
             summary: A replica of {{ $release }} is down
             description: "Run: {{ $run }} status"
         - alert: SentinelMissing
@@ -114,12 +122,14 @@ spec:
           for: 10m
           labels: {severity: warning, namespace: {{ quote .Release.Namespace }}}
           annotations:
+            runbook: docs/troubleshooting.md#a-sentinel-or-server-does-not-start
             summary: A sentinel of {{ $release }} is down or cannot be scraped
             description: "Run: kubectl get pods --namespace {{ .Release.Namespace }}"
         - alert: DataLoss
           expr: max by (namespace, service) (increase(trio_sentinel_data_loss_bytes_total{{ $of }}[15m])) > 0
           labels: {severity: warning}
           annotations:
+            runbook: docs/loss-reports.md#recovering-lost-writes
             summary: A server of {{ $release }} has discarded writes
             description: "Run: {{ $run }} history"
         {{- with $metrics.prometheusRule.rules }}{{ toYaml . | nindent 8 }}{{ end }}

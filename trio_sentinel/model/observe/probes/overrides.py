@@ -6,6 +6,9 @@ where the master is. So once all have confirmed the drain, no master moves there
 
 from __future__ import annotations
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import overrides
 from trio_sentinel.model.effects import (
@@ -73,6 +76,7 @@ def answered(s: Situation, heard: i.StandingOrdersHeard) -> tuple[str, ...] | No
     peer = s.observations.peers.get(heard.sender)
     if peer is None or not trust.may_join(s.state, heard.sender, peer.address, heard.proof):
         return None
-    peer.knows = frozenset(heard.orders)
+    own = {replace(one.order, place=UNSET): one.order for one in s.state.standing.values()}  # as 0.4.0 returns them
+    peer.knows = frozenset(own.get(one, one) for one in heard.orders)
     s.due_sooner.append(peer)
     return NO_MASTERS if any(overrides.news(s, heard)) else None

@@ -15,6 +15,7 @@ from trio_sentinel.model.observations import Opinion, ServerObservation
 from trio_sentinel.model.records.ledger import Point, Process, ancestry
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import detach_address, fence
+from trio_sentinel.model.servers.overrides import unconfirmed
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Epoch, Members, Millis, RunId
@@ -222,6 +223,9 @@ def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bo
         return True
     elif leads and _has_handed_over(s, master, to) and s.follows(observed, master.address):
         return not observed.durability.as_master
+    if unconfirmed(s, master) and to == master.address and running is None and target.durability.as_master:
+        if not (observed.durability.as_master or observed.master_link_up):
+            return True  # an operator has vouched for this master, and that server serves no other
     # A master that has W replicas has not been replaced: its successor's leader would have detached some of them.
     # It counts them for seconds after that, though, and a leader need not have waited for the fence. So if the server
     # may belong to a successor, the replicas must have been heard since it was seen elsewhere.

@@ -10,7 +10,7 @@ from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import detach_address, fence, lockout, membership
 from trio_sentinel.model.servers.durable.choice import expected, reachable
-from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.servers.overrides import pause_of, unconfirmed
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
@@ -42,6 +42,8 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         return NEVER_MS
     if observed.restart is not None and restarts.restart_is_unverified(s, master):
         return observed.restart.seen_at_ms
+    if unconfirmed(s, master) and master.voters < master.votes_needed:
+        return NEVER_MS  # it needs no replica, and no election could be won
     if must_yield(s, master):
         return master.role_since_ms
     at_ms, writable = NEVER_MS, fence.is_writable(s, master, observed)
