@@ -116,6 +116,15 @@ def test_a_majority_that_is_present_forgets_no_sentinel() -> None:
     assert (report(made, "s1").writable, len(report(made, "s1").sentinels)) == (True, 3)
 
 
+def test_a_majority_below_the_quorum_is_offered_a_rescue() -> None:
+    made = with_files(flushes=True, down_after_s=3, quorum=3)
+    lose(made, 0)
+    assert report(made, "s3").diagnosis.fallback_command == "trio-sentinel rescue mymaster --fenced --plan"
+    assert rescue(made, "s3") is None
+    made.advance(5)
+    assert report(made, "s3").writable
+
+
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
     made = with_files(flushes=True, down_after_s=3)
     made.kill(made.servers[2])

@@ -379,7 +379,8 @@ def after_a_rescue():
 situation(Code.HOSTS_LOST, "master: Lost sentinels were removed, and only 1 of 3 are left")(after_a_rescue)
 situation(
     Code.UNCONFIRMED,
-    "master: The master accepts writes without confirmation, by the program. If it fails, they are lost",
+    "master: The master accepts writes without confirmation, and loses them if it fails. That was requested by "
+    "the program",
 )(after_a_rescue)
 
 

@@ -67,7 +67,8 @@ def rescue_page(report: SwitchoverReport, *, command: str = "") -> RenderableTyp
         case "given-up":
             return page.pages((say(f"{name}: the rescue failed.", BAD), page.reasons(report.reasons)))
         case "possible":
-            best = say(f"{name}: {new} has the best data, and can become the master.", GOOD)
+            verb = "stay" if new == report.old_address else "become"
+            best = say(f"{name}: {new} has the best data, and can {verb} the master.", GOOD)
             go = (say("If those hosts are off, run:"), Text(" " * 6 + page.safe(command), "bold")) if command else ()
             return page.pages((best, page.steps(report.steps), *go))
         case _:

@@ -8,6 +8,7 @@ from typing import Literal, TypeAlias
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
+from trio_sentinel.model.records.override_kinds import Unconfirmed
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers import connectivity, identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
@@ -114,6 +115,8 @@ def _of_flushing(s: Situation, master: Master) -> Iterator[Reason]:
 
 def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
     servers = [observed for one in membership.members(master) if identity.is_ours(observed := s.server(master, one))]
+    lifted = s.state.standing.get(Unconfirmed(master=master.name))  # the sentinels do not learn of its end all at once
+    was_lifted = lifted is not None and s.now_ms - lifted.since_ms < 2 * fence.DISPUTED_MS
     for observed in servers:
         known, address = observed.durability, shown(s.state, observed.address)
         if known.settings_error:
@@ -122,7 +125,7 @@ def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
             yield because(row, address=address, error=error, user=master.settings.auth_user or "default")
         elif fence.is_unsaved(observed):
             yield because(Code.FENCE_NEVER_SAVED, address=address)
-        elif known.changed_to and s.now_ms - (known.settings_set_at_ms or 0) < fence.DISPUTED_MS:
+        elif known.changed_to and s.now_ms - (known.settings_set_at_ms or 0) < fence.DISPUTED_MS and not was_lifted:
             yield because(Code.FENCE_DISPUTED, address=address, value=known.changed_to, needed=s.confirmations(master))
     if fileless := [shown(s.state, one.address) for one in servers if not one.durability.has_config_file]:
         yield because(Code.NO_CONFIG_FILE, servers=listed(fileless))

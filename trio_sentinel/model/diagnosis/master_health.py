@@ -22,6 +22,7 @@ from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.servers import disks, identity, imports, overwrites
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data import restores
+from trio_sentinel.model.servers.durable.detach_address import is_detached
 from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -68,7 +69,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)
-    if imports.copies_outside_server(s, master):
+    if imports.copies_outside_server(s, master) and not is_detached(observed):
         yield replication.of_import(s, master)
     if observed.loading and observed.command.open:
         reason = because(Code.MASTER_LOADING, master=master.name)

@@ -249,7 +249,8 @@ def _without_election(s: Situation, master: Master, blockers: Reasons, why_down:
         if last is not None:
             yield diagnosis(too_few, step(Step.RESCUE, master=master.name))
     if too_few and missing and master.voters - len(missing) < master.votes_needed:
-        yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)))
+        fenced = step(Step.RESCUE_FENCED, master=master.name) if rescue.is_offered(s, master, fenced=True) else None
+        yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)), fenced)
     if too_few and "majority" in too_few.fields:
         yield diagnosis(too_few, _at_sentinel(Step.LOWER_QUORUM, s, master, quorum=too_few.fields["majority"]))
     if cause := _first(blockers, codes(Code.DISK, Code.DISK_SILENT, Code.DESCRIPTORS, Code.NO_MORE_EPOCHS)) or too_few:

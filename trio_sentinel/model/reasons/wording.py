@@ -161,8 +161,8 @@ class Code(enum.Enum):
         "Start the sentinels there, or repair the network. To continue without those hosts, power them off first")
     HOSTS_LOST = ("hosts-lost",
         "Lost sentinels were removed, and only {voters} of {size} are left",
-        "Set up {hosts} again on empty disks, or add new hosts. With init, run install.sh from each host's folder. Do "
-        "not start them with their old state: that can cause a split brain")
+        "Set up {hosts} again on empty disks, or add new hosts. With init, run install.sh from each host's folder. "
+        "They must reach this host when they start, and must not have their old state, or you can get a split brain")
     NO_QUORUM = ("no-quorum",
         "{usable} of {voters} sentinels could agree, and the quorum is {quorum}", "Start the missing sentinels")
     QUORUM_TOO_HIGH = ("quorum-too-high",
@@ -582,7 +582,7 @@ class Code(enum.Enum):
     TOO_FEW_REPLICAS = ("not-writable/own",
         "The master refuses writes (NOREPLICAS): min-replicas-to-write requires more replicas than the {count} in sync")
     UNCONFIRMED = ("unconfirmed-writes",
-        "The master accepts writes without confirmation, {origin}. If it fails, they are lost",
+        "The master accepts writes without confirmation, and loses them if it fails. That was requested {origin}",
         "Start or rebuild a replica. Durable mode resumes by itself when {needed} are in sync")
     NO_SPARE_REPLICA = ("no-spare-replica",
         "The master has only as many replicas as durable mode requires ({needed}). Losing any server stops writes",
@@ -1170,7 +1170,7 @@ class Step(enum.Enum):
         "If that is impossible, lower the requirement. This can lose writes in a failover",
         "redis-cli -h {host} -p {port} CONFIG SET min-replicas-to-write {count}")
     RESCUE = (
-        "Promote the server with the best data. This can lose writes: add --plan to see how many",
+        "Promote the server with the best data. This can lose writes: add --plan to see what is known about that",
         "trio-sentinel rescue {master}")
     ELSE_RESCUE = (
         "If that is impossible, promote the best remaining data. This can lose writes, even confirmed ones",
