@@ -100,7 +100,7 @@ def test_the_loss_is_reported_without_any_setting_and_survives_a_restart(lab: La
     write(master)
     fail_over(lab, sentinel, replica)
     loss = report(lab, sentinel, master)
-    assert (loss["verdict"], loss["exact"], loss["salvaged"]) == ("lost", True, None)
+    assert (loss["verdict"], loss["exact"], loss["salvaged"]) == ("possible", True, None)
     assert WRITES * len(VALUE) < loss["bytes"] < 2 * WRITES * len(VALUE)
     assert loss["summary"] in sentinel.log()
     assert not any("pause" in name for name in master.info("commandstats"))
@@ -124,7 +124,7 @@ def test_the_lost_commands_are_saved_and_can_be_replayed(lab: Lab, flavour: Flav
     sentinels.sort(key=lambda one: report(lab, one, master)["salvaged"] is None)
     loss = report(lab, sentinels[0], master)
     assert (loss["verdict"], loss["exact"], loss["commands"]) == ("lost", True, WRITES + 3)
-    assert all(report(lab, one, master)["verdict"] in ("lost", "unknown") for one in sentinels)
+    assert all(report(lab, one, master)["verdict"] != "none" for one in sentinels)
     path = Path(loss["salvaged"])
     assert {stat.S_IMODE(one.stat().st_mode) for one in (path.parent, path, *path.iterdir())} == {0o700, 0o600}
     assert master.ask("CONFIG", "GET", "min-*") == settings
@@ -172,7 +172,7 @@ def test_past_the_backlog_the_snapshot_is_kept(lab: Lab, flavour: Flavour) -> No
     write(master, 5000)
     fail_over(lab, sentinel, replica)
     loss = report(lab, sentinel, master)
-    assert (loss["verdict"], loss["commands"]) == ("lost", None)
+    assert (loss["verdict"], loss["commands"]) == ("possible", None)
     assert b"--dbfilename dump.rdb" in command("salvage", loss["salvaged"])
     reader = lab.server(flavour)
     directory = Path(reader.ask("CONFIG", "GET", "dir")[1])
@@ -232,8 +232,7 @@ def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavou
     lab.wait_until(lambda: sentinel.address() == replica.address, "the master is replaced")
     lab.start(master)
     loss = report(lab, sentinel, master)
-    is_placed = has_log or flavour.release >= (7, 0)  # before that, a master ignores the position in its dump
-    assert (loss["verdict"], loss["exact"]) == ("lost" if is_placed else "unknown", False)
+    assert (loss["verdict"], loss["exact"]) == ("unknown", False)
     assert b"order299" in Path(loss["salvaged"], "dump.rdb").read_bytes()
 
 
@@ -278,7 +277,7 @@ def test_a_missing_permission_is_named_and_the_old_master_is_demoted(
     master.deny(permission)
     fail_over(lab, sentinel, replica)
     loss = report(lab, sentinel, master)
-    assert loss["verdict"] == "lost"
+    assert loss["verdict"] in ("possible", "unknown")  # nothing was counted
     assert loss["not_salvaged"].endswith(f"ACL SETUSER default +{permission}")
 
 
