@@ -125,6 +125,16 @@ def test_a_majority_below_the_quorum_is_offered_a_rescue() -> None:
     assert report(made, "s3").writable
 
 
+@pytest.mark.parametrize("durable", [0, 1])
+def test_a_promoted_survivor_does_not_take_its_former_link_for_a_sign_of_life(durable: int) -> None:
+    made = Deployment(durable=durable, down_after_s=3)
+    made.failover(coordinated=bool(durable))
+    made.advance(15)
+    (survivor,) = (number for number, one in enumerate(made.servers) if made.role(one) == "master")
+    lose(made, *{0, 1, 2} - {survivor})
+    assert rescue(made, made.sentinels[survivor]) is None
+
+
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
     made = with_files(flushes=True, down_after_s=3)
     made.kill(made.servers[2])

@@ -200,7 +200,8 @@ def _signs_of_life(s: Situation, master: Master) -> Iterator[Reason]:
     for host in (peer.address.host for peer in lost_peers(master)):
         is_shared = any(s.state.same_host(host, one) for one in shared)
         alive += [host for one in answering if not is_shared and s.state.same_host(one.address.host, host)]
-    feeding = (one for one in answering if one.master_link_up and one.master_silent_ms <= MAX_LAG_MS)
+    replicas = (one for one in answering if one.data and not one.data.as_master)  # a master's last link is outdated
+    feeding = (one for one in replicas if one.master_link_up and one.master_silent_ms <= MAX_LAG_MS)
     alive += [one.master_host or "" for one in feeding if not any(s.follows(one, its.address) for its in answering)]
     if alive:
         yield because(Code.NOT_FENCED, hosts=listed(sorted({*alive})))
