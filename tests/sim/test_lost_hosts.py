@@ -135,6 +135,17 @@ def test_a_promoted_survivor_does_not_take_its_former_link_for_a_sign_of_life(du
     assert rescue(made, made.sentinels[survivor]) is None
 
 
+def test_a_removed_sentinel_whose_address_is_taken_again_is_not_reported_as_lost() -> None:
+    made = Deployment(sentinels=5, replicas=4, down_after_s=3)
+    lose(made, 2, 3, 4)
+    assert rescue(made, "s1") is None
+    made.advance(3)
+    state, taken = made._sentinel("s1").engine.state, made._sentinel("s2").address
+    for what, known in [*state.standing.items()]:
+        state.standing[what] = replace(known, order=replace(known.order, place=taken))
+    assert "hosts-lost" not in {one.code for one in report(made, "s1").problems}
+
+
 def test_a_survivor_whose_server_is_stopped_is_told_to_start_it() -> None:
     made = with_files(flushes=True, down_after_s=3)
     made.kill(made.servers[2])

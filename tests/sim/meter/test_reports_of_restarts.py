@@ -291,7 +291,7 @@ def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -
     assert stale.master is None
     (loss,) = merged_history(cluster).data_losses
     assert (loss.server, loss.verdict) == (str(master.address), "unknown")
-    assert loss.confirmed == "unknown" and loss.summary.startswith("writes lost: ")
+    assert loss.confirmed == "unknown" and loss.summary.startswith("confirmed writes may be affected")
 
 
 @pytest.mark.long

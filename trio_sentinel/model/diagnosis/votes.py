@@ -93,9 +93,8 @@ def lost_hosts(s: Situation, master: Master) -> Iterator[Reason]:
     running = [own_host(s, master), *(one.address.host for one in servers if one.command.open)]
     places = [one.host for one in vacant_places(s.state, master)]
     hosts = {s.state.named_host(one) for one in places if not any(s.state.same_host(one, its) for its in running)}
-    if hosts or not places:  # an earlier release has not recorded them
-        named = listed(sorted(hosts)) or Phrase.LOST_HOSTS()
-        yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=named)
+    if hosts:
+        yield because(Code.HOSTS_LOST, voters=master.voters, size=size, hosts=listed(sorted(hosts)))
 
 
 def _unauthenticated_peers(s: Situation, master: Master) -> list[str]:

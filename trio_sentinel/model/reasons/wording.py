@@ -1338,7 +1338,6 @@ class Phrase(_Words):
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
     PAIR = "{one} and {other}"
     QUORUM_OF = "{quorum} for {sentinels}"
-    LOST_HOSTS = "the lost hosts"
     MASTER_OF = "{address} for the sentinel {sentinels}"
     NO_REPLICAS = "no replicas"
     LOADING_LEFT = "{step} (loading needs about {left} more)"
