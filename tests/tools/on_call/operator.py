@@ -150,7 +150,7 @@ class Operator:
                 self._read(sentinel, merged=True)
             case ["trio-sentinel", "rescue", name]:
                 sentinel.ask(lambda n: i.SwitchoverAsked(n, name, None, 10_000, orders.OPERATOR, rescue=True))
-            case ["trio-sentinel", "rescue", name, "--fenced"]:
+            case ["trio-sentinel", "rescue", name, "--fenced", "--plan"]:  # and then the command that the plan prints
                 if self._are_missing_hosts_off():
                     fenced = {"rescue": True, "fenced": True, "wall_ms": sentinel.wall_ms()}
                     sentinel.ask(lambda n: i.SwitchoverAsked(n, name, None, 10_000, orders.OPERATOR, **fenced))
