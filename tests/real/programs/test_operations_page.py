@@ -279,7 +279,7 @@ def test_the_sentinels_have_lost_their_files_with_the_master(site: Deployment) -
     for number in (1, 2, 3):
         site.sentinel(number)
     site.wait("it is down", "trio-sentinel explain mymaster", lambda told: "SENTINEL MONITOR" in " ".join(told.split()))
-    _, anew = recipe("No replica can be promoted")
+    (anew,) = recipe("All sentinels have lost their state")
     site.type(anew)
     assert site.wait_well(replicas=1).startswith("mymaster  10.0.0.2:6379  ok")
 
