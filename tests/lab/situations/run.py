@@ -81,7 +81,7 @@ def judge(one: Situation, pages: Mapping[str, Page]) -> list[str]:
             wanted: tuple[str, ...] = (one.apart[name],)
         else:
             wanted = one.says
-            if not re.fullmatch(rf"\S+  \S+  {re.escape(one.state)}( for .*)?", page.heading):
+            if not re.fullmatch(rf"\S+  \S+  {re.escape(one.state)}( for .*|, .*write.*)?", page.heading):
                 found.append(f"{name} says {page.heading!r}, not {one.state!r}")
         found += [f"{name} does not say {text!r}" for text in wanted if text not in page.words]
     verdicts = {_verdict(page) for name, page in pages.items() if name not in one.apart}
