@@ -87,12 +87,12 @@ def disks_stay_full(c: Context) -> bool:
 
 def master_lost_in_pause(c: Context) -> bool:
     is_paused = c.operate("pause", NAME, "--for", "1h")
-    _lose(c, [c.site.settled_master()])
+    _lose(c, [c.site.wait_settled()])
     return is_paused
 
 
 def master_lost_without_candidate(c: Context) -> bool:
-    master = c.site.settled_master()
+    master = c.site.wait_settled()
     for host in c.site.others(master):
         c.send(host, SERVER_PORT, "CONFIG", "SET", "replica-priority", 0)
         c.follow_ups.append(lambda host=host: c.send(host, SERVER_PORT, "CONFIG", "SET", "replica-priority", 100))
