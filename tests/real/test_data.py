@@ -73,10 +73,13 @@ def test_restarted_sentinels_replace_a_master_that_lost_its_files_and_has_writte
     configure(master, f"appendonly {appendonly}", "repl-diskless-sync-delay 600")
     for process in (*sentinels, master):
         process.kill()
+    lab.start(*sentinels)  # first, because a master that has served for 20 s stays, and a start can take that long
+    for sentinel in sentinels:
+        sentinel.stop()
     lab.start(master)
     master.ask("SET", "value", "too early")
     for sentinel in sentinels:
-        lab.start(sentinel)
+        sentinel.cont()
     wait_replaced(lab, sentinels, master)
     lab.wait_agreement(sentinels, servers)
     assert [one.ask("GET", "value") for one in servers] == ["new"] * 3

@@ -121,7 +121,7 @@ RESCUE: Final = OperatorCommand(
     (NAME, REASON, PLAN, HOSTS_FENCED),
     Promote(rescue=True),
     "Use it when all replicas are stale, empty or have priority 0, or when most hosts are lost for good. Data may be "
-    "lost: the plan shows how much.",
+    "lost: the plan shows what is known about that.",
 )
 DRAIN: Final = OperatorCommand(
     "drain",
