@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from tests.unit.model.given import (
@@ -667,3 +668,12 @@ def test_a_short_pause_does_not_end_a_longer_one() -> None:
     assert holds(kit)
     pause(kit, 2 * MINUTE_MS)
     assert kit.engine.state.standing[PAUSE].ends_at_ms == kit.now_ms + 2 * MINUTE_MS
+
+
+def test_a_peer_of_0_4_0_that_returns_a_removal_without_its_address_is_not_told_again() -> None:
+    kit = given()
+    removal = order(kit, what=Forget(master=NAME, sentinel=P4), place=peer_address(P4))
+    told(kit, removal)
+    assert kit.wait(1000).all(fx.SendOverrides)
+    told(kit, replace(removal, place=UNSET), by=P2)
+    assert not kit.wait(MINUTE_MS).all(fx.SendOverrides)

@@ -5,11 +5,14 @@ from __future__ import annotations
 import errno
 import os
 from collections import deque
+from contextlib import nullcontext
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from trio_sentinel.model.records.override_kinds import DiskFault
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve import disk, leftovers, server_conf
 from trio_sentinel.serve.server_conf import ServerConf
 
@@ -63,3 +66,24 @@ async def test_only_the_unfinished_files_of_dead_processes_are_removed(conf, tmp
     await leftovers.remove_leftovers(conf, lambda level, text: None)
     os.close(descriptor)
     assert sorted(os.listdir(tmp_path)) == sorted(kept)
+
+
+@pytest.mark.parametrize(
+    ("reason", "commands"), [(None, [DiskFault.FULL, "RETURN"]), ("new kernel", [])], ids=["none", "an operator's"]
+)
+async def test_a_fault_sets_and_ends_only_its_own_drain(conf, monkeypatch, reason, commands) -> None:
+    own, master = Address("127.0.0.1", 6379), Address("127.0.0.1", 6380)
+    drains, sent, faults = {own: reason} if reason else {}, [], iter([DiskFault.FULL, DiskFault.FULL, None])
+
+    async def drain(address: Address, why: str) -> None:
+        drains[address] = why
+        sent.append(why)
+
+    sentinels = AsyncMock(drain=drain, told=Mock(named=master))
+    sentinels.standing.return_value = Mock(address=master, replicas=[Mock(address=own)])
+    sentinels.drains.return_value, sentinels.info.return_value = drains, {"role": "master"}
+    sentinels.order.side_effect = lambda command, *_: sent.append(command)
+    monkeypatch.setattr(disk, "fault_of", lambda *_: next(faults))
+    monkeypatch.setattr(disk, "PERIOD_S", 0)
+    await disk.DiskWatch(lambda: nullcontext(sentinels), conf, lambda level, text: None).wait_usable()
+    assert sent == commands
