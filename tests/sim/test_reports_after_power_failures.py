@@ -6,6 +6,7 @@ import io
 import re
 
 import pytest
+from msgspec.structs import replace
 from rich.console import Console
 
 from tests.sim.test_durable import happened, report, servers, with_files
@@ -14,6 +15,7 @@ from tests.sim.test_relays import with_relays
 from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.failovers import failovers
@@ -22,6 +24,7 @@ from trio_sentinel.reports.journal import entry_of
 from trio_sentinel.reports.merged import SentinelHistory, merged
 from trio_sentinel.reports.status import OwnReport
 from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast import salvage
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.wire.notifications import TABLE
 
@@ -260,3 +263,26 @@ def test_a_restarted_replica_that_flushes_puts_no_confirmed_write_at_risk() -> N
     made.advance(20)
     assert has_master(made)
     assert {confirmed for _, confirmed in reports(made)} == {"kept"}
+
+
+@pytest.mark.parametrize(
+    "off_s",
+    [{0: 1, 2: 3}, {1: 1, 2: 7, 0: 34}, {0: 13, 1: 33}],
+    ids=["a replica is promoted for a salvage", "the master returns late", "a promotion comes to nothing"],
+)
+def test_a_salvage_after_a_power_failure_raises_no_doubt_about_confirmed_writes(off_s, monkeypatch) -> None:
+    monkeypatch.setattr(salvage, "COPY_MS", (3000,))
+    made = with_files(flushes=True, down_after_s=3, seed=1)
+    made.cluster.extras, made.cluster.is_recommended = replace(made.cluster.extras, salvage=Salvage(dir="x")), True
+    for name in made.sentinels:
+        made.kill(name)
+        made.restart(name)
+        made.advance(4)
+    for host in off_s:
+        power_off(made, host)
+    for (host, at_s), before_s in zip(off_s.items(), (0, *off_s.values()), strict=False):
+        made.advance(at_s - before_s)
+        boot(made, host)
+    made.advance(15)
+    assert {confirmed for _, confirmed in reports(made)} == {"kept"}
+    assert made.cluster.read_until_ms, "nothing was salvaged"

@@ -128,9 +128,8 @@ def _close_holdings(
     loss = divergence.loss_of(s, master, observed, old, has, pending=pending) if old else None
     if loss is not None and divergence.is_worth_a_report(s, master, observed, old, loss):
         streams = [replid for replid, one in old.items() if one.file_of is None]
-        is_proven: bool | None = loss.verdict == "none" or _is_proven(
-            s, master, (old[one].file_of or one for one in old)
-        )
+        origins = (divergence.written_under(s, master, observed, one) for one in old)
+        is_proven: bool | None = loss.verdict == "none" or _is_proven(s, master, origins)
         is_proven = is_proven or (bool(streams) and confirmers.prove(s, master, streams, kept))
         if is_proven is None:
             return

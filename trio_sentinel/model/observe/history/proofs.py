@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Final
 
+from trio_sentinel.model.records.ledger import Point, ancestry
 from trio_sentinel.model.servers.data import file_starts, flushing
 from trio_sentinel.model.servers.durable import choice, holders, rule
 from trio_sentinel.model.situation import Situation
@@ -28,7 +29,7 @@ def note_choice(s: Situation, master: Master, chosen: Address, epoch: Epoch, dou
     known = holders.conditions(s, master, choice.reachable(s, master))
     if not rule.has_a_witness(holders.counted(known, replicas), replicas):
         return  # no server has more, but the disks that had more may be gone
-    if observed.replid == ended or file_starts.ends_in(observed.file_start, ended):
+    if ended in (observed.replid, observed.replid2) or file_starts.ends_in(observed.file_start, ended):
         record(s, master, ended, epoch)
 
 
@@ -43,8 +44,12 @@ def record(s: Situation, master: Master, replid: str, epoch: Epoch) -> None:
 
 
 def covers(s: Situation, master: Master, replid: str, kept: Container[str]) -> bool:
-    """Whether the master is the server of that proof, or continues its data. `kept` is the master's ancestry."""
-    if (epoch := s.lineage(master).proofs.get(replid)) is None:
-        return False
-    is_current = epoch == (master.config_epoch if master.failover is None else master.failover.epoch)
-    return is_current or any(one.epoch == epoch and one.replid in kept for one in master.ledger.entries)
+    """Whether the master is the server of that proof, or continues its data. `kept` is the master's ancestry.
+
+    The last election also answers for the IDs that have forked from the ended one without entering the ledger, as
+    after a salvage or a promotion that came to nothing. It has compared those servers, or left them no replicas."""
+    lineage, epoch = s.lineage(master), master.config_epoch if master.failover is None else master.failover.epoch
+    recorded = (one for one in ancestry(lineage.forks, Point(replid, 0)) if one in master.ledger.replids)
+    if epoch in (lineage.proofs.get(replid), lineage.proofs.get(next(recorded, replid))):
+        return True
+    return any(one.epoch == lineage.proofs.get(replid) and one.replid in kept for one in master.ledger.entries)

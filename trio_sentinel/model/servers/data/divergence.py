@@ -122,6 +122,18 @@ def _file_forks(s: Situation, master: Master, kept: dict[str, int]) -> dict[str,
     return {replid: one for replid, one in s.lineage(master).forks.items() if replid in kept and one.at != one.base}
 
 
+def written_under(s: Situation, master: Master, observed: ServerObservation, replid: str) -> str:
+    """The replication ID under which the data of a holding was written. A salvage promotes a replica in order to read
+    it, which gives the same data another ID. If the master has all of the parent ID, that replica has no more."""
+    held, lineage = observed.holdings[replid], s.lineage(master)
+    if held.file_of is not None:
+        return file_starts.written_under(master, observed, held)
+    fork = lineage.forks.get(replid)
+    if fork is None or replid in master.ledger.replids or held.offset > fork.base:
+        return replid
+    return fork.parent if lineage.from_files.get(fork.parent) else replid
+
+
 def diverged(
     s: Situation, master: Master, observed: ServerObservation, newest: str, kept: dict[str, int]
 ) -> dict[str, Holding]:
@@ -130,7 +142,7 @@ def diverged(
     was_master, from_files = any(one.wrote for one in observed.holdings.values()), s.lineage(master).from_files
 
     def is_measurable(replid: str, one: Holding) -> bool:
-        is_complete = from_files.get(one.file_of or replid)
+        is_complete = from_files.get(written_under(s, master, observed, replid))
         return is_complete is None or not (is_complete or one.file_of or one.run_id != observed.data_run_id)
 
     return {

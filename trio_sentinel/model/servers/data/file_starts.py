@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID
-from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.records.loss import FileStart, Holding, Loss
 from trio_sentinel.model.records.profile import Profile
 from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
@@ -124,6 +124,19 @@ def ends_in(start: FileStart | None, replid: str) -> bool:
     return end is not None and end[0] == start.entry.epoch
 
 
+def written_under(master: Master, observed: ServerObservation, held: Holding) -> str:
+    """The replication ID under which the file of a holding was last written. A server that returns late has missed the
+    newest entries of the ledger, and only its marker shows that."""
+    assert held.file_of is not None
+    if (start := observed.file_start) is None or held.run_id != observed.data_run_id:
+        return held.file_of
+    end, carried = _notes(start).position, _notes(start).carried
+    marker = (end and end.marker) or (carried and carried.position)
+    if not marker or marker.epoch >= start.entry.epoch:
+        return held.file_of
+    return next((one.replid for one in reversed(master.ledger.entries) if one.epoch == marker.epoch), held.file_of)
+
+
 def is_awaited_writer(start: FileStart, returned: ServerObservation) -> bool:
     """Whether the last master is back after a replica's file was promoted, and has the same file."""
     return start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)
@@ -131,7 +144,7 @@ def is_awaited_writer(start: FileStart, returned: ServerObservation) -> bool:
 
 def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Loss | None:
     """Where a file was salvaged that may have had more than the master's. It could not be compared with that."""
-    cut = (one.file_of for one in observed.holdings.values() if one.file_of is not None)
+    cut = (written_under(master, observed, one) for one in observed.holdings.values() if one.file_of is not None)
     replid = next((one for one in cut if s.lineage(master).from_files.get(one) is False), None)
     if replid is None or observed.salvage is None or not observed.salvage.path:
         return None
