@@ -5,11 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from tests.sim.test_durable import report, with_files
+from tests.sim.test_durable import happened, report, servers, with_files
+from tests.sim.test_rebuilt_hosts import Site
 from tests.sim.test_reports_after_power_failures import boot, power_off
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.values import Origin
+from trio_sentinel.reports.rivals import View, with_rivals
+from trio_sentinel.serve import provenance
 from trio_sentinel.sim import Deployment, deployment
 
 pytestmark = pytest.mark.slow
@@ -242,3 +245,40 @@ def test_a_sentinel_that_knows_no_others_does_not_decide_alone() -> None:
     lose(made, 0, 1)
     assert rescue(made, "s3") is not None
     assert made.role(made.servers[2]) != "master"
+
+
+@pytest.mark.parametrize("durable", [1, 0], ids=["durable", "available"])
+def test_a_mistaken_rescue_ends_with_one_master_and_erases_neither_side(durable: int) -> None:
+    site = Site(durable)
+    site.partition([site.servers[2], site.sentinels[2]])
+    site.advance(20)
+    site.failover("s1")
+    site.advance(20)
+    assert rescue(site, "s3") is None
+    site.advance(10)
+    views = [View(site._sentinel(one).engine.state.my_id, one, report(site, one)) for one in ("s1", "s3")]
+    assert with_rivals(views[0].report, views).diagnosis.step.startswith("Repair the network")
+    site.heal()
+    site.advance(60)
+    assert [one.accepts_writes for one in servers(site)].count(True) == 1
+    assert "data-conflict" in site.problems()
+    fences = (dict(one.settings)["min-replicas-to-write"] for one in happened(site, e.FenceSet))
+    assert [*fences].count("0") == durable
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a master without replicas has no entry in the ledger")
+def test_a_server_that_loses_power_before_serve_records_its_rescue_is_not_overwritten_in_silence(monkeypatch) -> None:
+    monkeypatch.setattr(provenance, "rescued", lambda claim, _: claim)
+    site = Site(1)
+    site.power_off(0, 1)
+    site.advance(20)
+    assert rescue(site, "s3") is None
+    site.advance_until(lambda: servers(site)[2].accepts_writes)
+    written = site.write(site.servers[2])
+    site.power_off(2)
+    site.boot(0)
+    site.boot(1, wait_s=40)
+    before = len(happened(site, e.DataLossAssessed))
+    site.boot(2, wait_s=40)
+    reported = " ".join(str(one.subject) for one in happened(site, e.DataLossAssessed)[before:])
+    assert servers(site)[2].has_on_disk(written) or f"slave {site.servers[2]}" in reported

@@ -43,7 +43,8 @@ def with_rivals(master: MasterReport, views: Sequence[View]) -> MasterReport:
     for one in serving:
         by_master.setdefault(one.report.address, []).append(one.address)
     masters = [Phrase.MASTER_OF(address=address, sentinels=listed(its)) for address, its in by_master.items()]
-    row = Code.SPLIT_BRAIN if None in states else Code.PARTITIONED_MASTERS
+    # A rescue makes one side forget the other. They meet again all the same, if that one still knows it.
+    row = Code.SPLIT_BRAIN if states <= {None, "ok"} else Code.PARTITIONED_MASTERS
     cause = because(row, count=len(masters), masters=listed(masters, "; "), master=master.name)
     master = replace(master, problems=(cause, *master.problems), degraded=True)
     root = next((one for one in master.problems if "rival" in one.fields), cause)  # `left_behind` knows why

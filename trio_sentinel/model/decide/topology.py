@@ -232,8 +232,10 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
 def _may_overwrite(s: Situation, master: Master, replica: Replica) -> bool:
     """REPLICAOF can delete a server's data, so it needs a healthy master, and two different servers that are ours."""
     is_promoted = master.failover is not None and master.failover.promoted == replica.address
-    if is_promoted or not s.is_healthy(master) or not identity.may_follow(s, master, replica.address, master.address):
+    if is_promoted or not s.is_healthy(master):
         return False
+    if not identity.may_follow(s, master, replica.address, master.address):
+        return identity.must_stop_writing(s, master, replica.address)
     if restarts.restart_is_unverified(s, master) and evidence.is_ahead(s, master, replica):
         return False  # it may have the only copy of what the master has lost
     return not s.same_server(replica, master)

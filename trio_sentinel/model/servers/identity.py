@@ -8,7 +8,7 @@ from trio_sentinel.model.servers import overwrites
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Millis
+from trio_sentinel.model.values import Address, Millis, Role
 
 CLAIM_MS = 30_000
 """The claim of a foreign sentinel counts for this long."""
@@ -17,9 +17,19 @@ CLAIM_MS = 30_000
 def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bool:
     """Whether `server` may be told to replicate from `to`, which may delete its data. Both must have been identified as
     members of this deployment over their current connections."""
+    return _is_decided(s, master, server, to) and overwrites.is_allowed(s, master, server, to)
+
+
+def must_stop_writing(s: Situation, master: Master, server: Address) -> bool:
+    """Whether a second master may not copy the master, and is detached instead. That erases nothing, and ends the split
+    brain. Only a majority may do it, or two sides could stop each other."""
+    is_held = master.replicas[server].role is Role.MASTER and overwrites.is_held(s, master, server)
+    return is_held and _is_decided(s, master, server, master.address) and membership.is_confirmed_by_peers(s, master)
+
+
+def _is_decided(s: Situation, master: Master, server: Address, to: Address) -> bool:
     ours = all(is_ours(s.server(master, address)) for address in (server, to))
-    is_decided = ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
-    return is_decided and overwrites.is_allowed(s, master, server, to)
+    return ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
 
 
 def is_ours(observed: ServerObservation) -> bool:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.inputs import HelloHeard, InfoHeard, OpinionHeard
-from trio_sentinel.model.servers.durable.detach_address import is_mark
+from trio_sentinel.model.servers.durable.detach_address import UNASSIGNED, is_mark
 from trio_sentinel.model.state import (
     FailoverMode,
     Master,
@@ -347,7 +347,8 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
 def _repoint(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Repoint) -> None:
     to = Address(effect.host, effect.port)
     require(to != effect.link.address, 14, f"{sentinel.name} tells {to} to replicate from itself")
-    usable = (effect.port > 0 and effect.host != "") or (is_mark(to) and bool(replayed.state.extras.durable))
+    may_detach = to == UNASSIGNED or bool(replayed.state.extras.durable)
+    usable = (effect.port > 0 and effect.host != "") or (is_mark(to) and may_detach)
     require(usable, 14, f"{sentinel.name} points a replica to an unusable address")
     _order(history, sentinel, replayed, effect)
 

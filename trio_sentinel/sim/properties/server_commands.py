@@ -11,7 +11,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.servers.durable.detach_address import mark
+from trio_sentinel.model.servers.durable.detach_address import UNASSIGNED, mark
 from trio_sentinel.model.state import FailoverMode, SentinelState
 from trio_sentinel.model.values import Address, InfoReading, LinkId, Millis, Role, ServerLink
 from trio_sentinel.sim.properties.broken import require
@@ -83,6 +83,8 @@ class Explained:
     def given(self, who: str, effect: Any) -> None:
         """A command is about to be sent. Raises when there is no decision for it."""
         order, number = _order_of(effect), 14 if type(effect) is fx.Repoint else 13
+        if order[2:] == UNASSIGNED:  # an old master that may not copy the new one is detached instead
+            order = next((one for one in +self.due if one[:2] == order[:2]), order)
         require(self.due[order] > 0, number, f"{who} sends {effect}, but no event explains it")
         self.due[order] -= 1
 

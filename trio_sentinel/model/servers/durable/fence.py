@@ -47,9 +47,10 @@ def is_fence(found: Mapping[str, str]) -> bool:
 
 
 def required(s: Situation, master: Master, observed: ServerObservation) -> int:
-    """How many replicas a server must require. A replica keeps its fence even while the master's is lifted."""
+    """How many replicas a server must require. A replica keeps its fence even while the master's is lifted. So does a
+    master that has its replicas: after a mistaken rescue, the override also reaches the other side's."""
     is_lifted = observed.is_configured_master and observed.durability.as_master and unconfirmed(s, master)
-    return 0 if is_lifted else s.confirmations(master)
+    return 0 if is_lifted and not is_writable(s, master, observed) else s.confirmations(master)
 
 
 def is_set(s: Situation, master: Master, observed: ServerObservation) -> bool:
