@@ -10,6 +10,7 @@ from tests.sim.test_rebuilt_hosts import Site
 from tests.sim.test_reports_after_power_failures import boot, power_off
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.decide.rescue import is_offered
 from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.rivals import View, with_rivals
 from trio_sentinel.serve import provenance
@@ -282,3 +283,15 @@ def test_a_server_that_loses_power_before_serve_records_its_rescue_is_not_overwr
     site.boot(2, wait_s=40)
     reported = " ".join(str(one.subject) for one in happened(site, e.DataLossAssessed)[before:])
     assert servers(site)[2].has_on_disk(written) or f"slave {site.servers[2]}" in reported
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a master whose link is closed is taken for one on a missing host")
+def test_a_rescue_is_accepted_while_the_sentinel_reconnects_to_the_surviving_master(monkeypatch) -> None:
+    monkeypatch.setattr(deployment, "SENTINEL_HOST", deployment.SERVER_HOST)
+    made = Deployment(durable=2, sentinels=5, replicas=4, quorum=3, down_after_s=3)
+    lose(made, 2, 3, 4)
+    engine = made._sentinel("s1").engine
+    command = engine.observations.servers[made.name, made.servers[0]].command
+    assert is_offered(engine._s, engine.state.masters[made.name], fenced=True)
+    command.open = False
+    assert is_offered(engine._s, engine.state.masters[made.name], fenced=True)
