@@ -347,10 +347,15 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
 def _repoint(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Repoint) -> None:
     to = Address(effect.host, effect.port)
     require(to != effect.link.address, 14, f"{sentinel.name} tells {to} to replicate from itself")
-    may_detach = to == UNASSIGNED or bool(replayed.state.extras.durable)
+    may_detach = bool(replayed.state.extras.durable) or (to == UNASSIGNED and _has_provenance(sentinel, effect))
     usable = (effect.port > 0 and effect.host != "") or (is_mark(to) and may_detach)
     require(usable, 14, f"{sentinel.name} points a replica to an unusable address")
     _order(history, sentinel, replayed, effect)
+
+
+def _has_provenance(sentinel: SimSentinel, effect: fx.Repoint) -> bool:
+    """Without durable mode, only a conflict of provenances is a reason to detach a server."""
+    return sentinel.engine.observations.servers[effect.link].notes.provenance is not None
 
 
 RULES: Final[Rules] = {
