@@ -7,6 +7,7 @@
    replies then wait in the server, under its own output buffer limits.
 4. A tunnel connects to the address that its client connected to. So the server sees a loopback connection only for a
    local client, and enforces ``protected-mode`` itself.
+5. A client whose first byte begins a TLS handshake waits until the server has room for that (``handshakes.py``).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from trio_sentinel.runtime.sockets.dialing import Dialing
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
 from trio_sentinel.serve.relay.eager_reactor import EagerReactor
+from trio_sentinel.serve.relay.handshakes import FIRST_BYTE, Handshakes
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.wire import relay_probe
 
@@ -68,6 +70,7 @@ class Tunnel:
     """... and how many of them await a barrier."""
     _is_server_gone: bool = False
     _may_be_probe: bool = True
+    _has_sent: bool = False
 
     @property
     def is_remote(self) -> bool:
@@ -107,7 +110,7 @@ class Tunnel:
     # ------------------------------------------------------------ requests
 
     def _forward(self, data: bytes) -> None:
-        if self._server is not None and not self._all.holds_requests:
+        if self._server is not None and self._has_sent and not self._all.holds_requests:
             self._server.send(data)
             if self._server.unsent:
                 self._client.pause()
@@ -115,16 +118,22 @@ class Tunnel:
             self._client.send(self._all.answer(self))
             self.close()
         else:
+            is_first, self._has_sent = not self._has_sent, True
             self._request += data
             self._client.pause()
+            if is_first and data.startswith(FIRST_BYTE):
+                self._all.queue_handshake(self)
             self.count_as_client()
+            self.resume()
 
     def resume(self) -> None:
         """Forward requests again, if that is possible."""
-        if self._server is not None and not (self._all.holds_requests or self._server.unsent):
+        is_held = self._all.holds_requests or self in self._all.handshakes.queued
+        if self._server is not None and not (is_held or self._server.unsent):
             request, self._request = self._request, b""
             self._client.resume()
-            self._forward(request)
+            if request:
+                self._forward(request)
 
     def close_if_abandoned(self) -> None:
         """A client that has timed out sends its request again, and its BRPOP would take a job that is never read."""
@@ -221,6 +230,7 @@ class Tunnels:
     """Clients that are not connected to the server yet, the oldest first."""
     arrived: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
     """Woken when a client has to wait."""
+    handshakes: Handshakes[Tunnel] = Factory(Handshakes)
     _open: dict[Tunnel, None] = Factory(dict)
     _send_barrier: Callable[[], None] | None = None
     _is_admitting: bool = False
@@ -261,21 +271,39 @@ class Tunnels:
         self.counters.connections += 1
         self.counters.clients += 1
         self.waiting[tunnel] = None
-        if self._is_admitting and not self.holds_requests:
-            self._admit(tunnel)
-        else:
+        if not self._is_admitting or self.holds_requests:
             self.arrived.unpark_all()
+        elif tunnel not in self.handshakes.queued:
+            self._admit(tunnel)
 
     def _admit(self, tunnel: Tunnel) -> None:
         del self.waiting[tunnel]
         self._open[tunnel] = None
         tunnel.connect(self._reactor, self._server_port)
 
+    def queue_handshake(self, tunnel: Tunnel) -> None:
+        """Hold its first request back until the server has room for it."""
+        self.handshakes.queued[tunnel] = None
+        self._reactor.defer(self._begin_handshakes)
+
+    def _begin_handshakes(self) -> None:
+        for tunnel in self.handshakes.begin() if self._is_admitting and not self.holds_requests else ():
+            tunnel.close_if_abandoned()
+            if tunnel in self.waiting:
+                self._admit(tunnel)
+            else:
+                tunnel.resume()
+
+    def _end_handshake(self, tunnel: Tunnel) -> None:
+        if self.handshakes.end(tunnel):
+            self._reactor.defer(self._begin_handshakes)
+
     def forget(self, tunnel: Tunnel) -> None:
         """It is closed."""
         self.counters.clients -= tunnel in self.waiting or tunnel in self._open
         for tunnels in (self.waiting, self._open, self._held):
             tunnels.pop(tunnel, None)
+        self._end_handshake(tunnel)
 
     # ------------------------------------------------------------ barriers
 
@@ -319,6 +347,8 @@ class Tunnels:
         for tunnel, replies in covered.items():
             if tunnel in self._open:
                 tunnel.release(b"".join(replies))
+        for tunnel in covered.keys() & self.handshakes.begun.keys() if self.handshakes.begun else ():
+            self._end_handshake(tunnel)
         if not self._is_admitting:
             self._is_admitting = True
             self._resume()
@@ -336,14 +366,16 @@ class Tunnels:
     # ------------------------------------------------------------ holding back requests
 
     def hold_requests(self, *, holds: bool) -> None:
-        """Hold requests back, or forward them again."""
-        if self.holds_requests and (not holds or trio.current_time() >= self._sweep_at_s):
+        """Hold requests back, or forward them again. The term calls this at each check."""
+        if (self.holds_requests and not holds) or trio.current_time() >= self._sweep_at_s:
             self._sweep_at_s = trio.current_time() + SWEEP_S
-            for tunnel in (*self._open, *self.waiting):
+            for tunnel in (*self._open, *self.waiting) if self.holds_requests else tuple(self.handshakes.queued):
                 tunnel.close_if_abandoned()
         if holds != self.holds_requests:
             self.holds_requests = holds
             self._resume()
+        self.handshakes.expire()
+        self._begin_handshakes()
 
     async def wait_answered(self) -> None:
         """Return once the requests that were forwarded have been answered. The server answers them before it answers
@@ -357,5 +389,6 @@ class Tunnels:
         if self._is_admitting and not self.holds_requests:
             for tunnel in tuple(self._open):
                 tunnel.resume()
-            for tunnel in tuple(self.waiting):
+            for tunnel in [one for one in self.waiting if one not in self.handshakes.queued]:
                 self._admit(tunnel)
+            self._begin_handshakes()
