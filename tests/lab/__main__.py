@@ -62,6 +62,8 @@ SCENARIOS = {
     ),
     "relay": Scenario("relay.run", "as root: clients without WAIT behind the relay, in switchovers and on dead hosts"),
     "relay-speed": Scenario("relay.speed", "as root: throughput, latency and memory of the relay"),
+    "reconnects": Scenario("relay.reconnects", "as root: 3,000 TLS clients connect at once, also through the relay"),
+    "etcd": Scenario("relay.etcd", "as root: the confirmed writes of the durable set-up next to those of etcd"),
     "flushing": Scenario("disks.flushing", "as root: the cost of appendfsync always on slow disks, and in a rewrite"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),

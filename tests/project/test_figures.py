@@ -20,12 +20,12 @@ def test_downtime_is_the_sum_of_the_noticeable_gaps_since_the_fault_or_else_the_
 
 def test_each_figure_of_several_runs_is_its_own_median_and_each_size_the_peak() -> None:
     outcomes = [Outcome(9.0, 0, 20.0), Outcome(2.0, 70, 10.0), Outcome(1.0, 5, 90.0)]
-    runs = [Column("drop-in", 1, {crash: one}, {"memory": one.lost}) for one in outcomes]
-    assert median_of(runs) == Column("drop-in", 1, {crash: Outcome(2.0, 5, 20.0)}, {"memory": 70})
+    runs = [Column("drop-in", 1, None, {crash: one}, {"memory": one.lost}) for one in outcomes]
+    assert median_of(runs) == Column("drop-in", 1, None, {crash: Outcome(2.0, 5, 20.0)}, {"memory": 70})
 
 
 def test_a_saved_run_is_restored_whole(tmp_path) -> None:
-    measured, restored = Column("drop-in", 1, {crash: Outcome(2.5, 70, 10.0)}, {"memory": 5}), Column("drop-in", 1)
+    measured, restored = Column("drop-in", 1, None, {crash: Outcome(2.5, 70, 10.0)}, {"memory": 5}), Column("drop-in", 1)
     measured.save(file := tmp_path / "results/run.json")
     restored.restore(file)
     assert restored == measured

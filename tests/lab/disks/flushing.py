@@ -17,10 +17,8 @@ import shutil
 import statistics
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
@@ -29,7 +27,6 @@ from typing import NamedTuple
 from tests.lab.harness.disks import SlowFsync, compiler_missing
 from tests.lab.harness.generated import (
     BUSY,
-    NAME,
     RELAY_PORT,
     SETTLE_S,
     TRIO_SENTINEL,
@@ -38,14 +35,14 @@ from tests.lab.harness.generated import (
     Service,
     open_generated,
 )
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
+from tests.lab.harness.machines import SERVER_PORT
 from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import Wrong, wait_until
+from tests.lab.relay.durable import time_writes
 from tests.lab.size import load
-from tests.lab.size.site import CONNECT_S, preload
+from tests.lab.size.site import preload
 from tests.tools.figures.pages import rounded, table
-from trio_sentinel.wire.fields import fields_of
 
 FOLDER = REPOSITORY / "build/flushing"
 POLICIES = ("always", "everysec")
@@ -117,19 +114,19 @@ def _open(flavour: Flavour, megabytes: int) -> Iterator[tuple[Generated, SlowFsy
 def _measure(site: Generated, policy: str, keys: int, during: Callable[[], None]) -> Row:
     for host in site.hosts:
         site.call(host, SERVER_PORT, "CONFIG", "SET", "appendfsync", policy)
-    master, epoch, dropped = site.wait_settled(), _epoch(site), _dropped(site)
-    alone_ms, errors_alone = _time_writes(site, master, partial(time.sleep, ALONE_S))
+    master, epoch, dropped = site.wait_settled(), site.epoch(), _dropped(site)
+    alone_ms, errors_alone = time_writes(site, (master.address, RELAY_PORT), partial(time.sleep, ALONE_S))
     benchmark, idle = _benchmark(site, master, keys), _sets(site, master)
     benchmark.start()
     wait_until(lambda: _sets(site, master) > idle + CLIENTS, "the load has begun")
     sets, began_s = _sets(site, master), time.monotonic()
-    loaded_ms, errors = _time_writes(site, master, during)
+    loaded_ms, errors = time_writes(site, (master.address, RELAY_PORT), during)
     per_second = (_sets(site, master) - sets) / (time.monotonic() - began_s)
     dropped = _dropped(site) - dropped
     benchmark.clean_up()
     site.wait_settled()
     errors += errors_alone + len(benchmark.exits)
-    return Row(statistics.median(alone_ms), per_second, max(loaded_ms), _epoch(site) - epoch, dropped, errors)
+    return Row(statistics.median(alone_ms), per_second, max(loaded_ms), site.epoch() - epoch, dropped, errors)
 
 
 def _prediction(host: Host, disk: SlowFsync) -> str:
@@ -147,32 +144,6 @@ def _benchmark(site: Generated, master: Host, keys: int) -> Service:
     return Service(site.outside, "benchmark", ["redis-benchmark", *words, *login])
 
 
-def _time_writes(site: Generated, master: Host, during: Callable[[], None]) -> tuple[list[float], int]:
-    """The milliseconds that each write of one client takes meanwhile, and how many fail."""
-    times_ms, over = [], threading.Event()
-
-    def write() -> int:
-        errors = 0
-        while not over.wait(0.05):
-            try:
-                with closing(site.connect((master.address, RELAY_PORT), "app", 60, CONNECT_S)) as conn:
-                    while not (over.is_set() and times_ms):  # on a slow disk, connecting can take all the time
-                        began_s = time.monotonic()
-                        errors += conn.ask("SET", "timed", 1) != "OK"
-                        times_ms.append(1000 * (time.monotonic() - began_s))
-            except OSError:
-                errors += 1
-        return errors
-
-    with ThreadPoolExecutor(1) as pool:
-        writing = pool.submit(write)
-        try:
-            during()
-        finally:
-            over.set()
-        return times_ms, writing.result()
-
-
 def _rewrite(site: Generated) -> None:
     for host in site.hosts:
         site.call(host, SERVER_PORT, "BGREWRITEAOF")
@@ -186,11 +157,6 @@ def _rewrite(site: Generated) -> None:
 
 def _sets(site: Generated, host: Host) -> int:
     return sum(map(int, re.findall(r"cmdstat_set:calls=(\d+)", site.call(host, SERVER_PORT, "INFO", "commandstats"))))
-
-
-def _epoch(site: Generated) -> int:
-    views = (fields_of(site.call(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME)) for host in site.hosts)
-    return max(int(view["config-epoch"]) for view in views)
 
 
 def _dropped(site: Generated) -> int:

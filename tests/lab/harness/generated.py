@@ -224,6 +224,11 @@ class Generated:
     def info(self, host: Host) -> dict[str, str]:
         return info_fields(self.call(host, SERVER_PORT, "INFO"))
 
+    def epoch(self) -> int:
+        """It grows with each failover."""
+        views = (fields_of(self.call(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME)) for host in self.hosts)
+        return max(int(view["config-epoch"]) for view in views)
+
     def operate(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run ``trio-sentinel WORDS`` on `outside`, with the operator's profile."""
         command = self.outside.command(*self.programs.product, *words, "--profile", str(self.folder / manifest.PROFILE))
@@ -275,9 +280,15 @@ class Generated:
 
 @contextmanager
 def open_generated(
-    directory: Path, flavour: Flavour, settings: str = "", *, hosts: int = 3, sites: str = ""
+    directory: Path,
+    flavour: Flavour,
+    settings: str = "",
+    *,
+    hosts: int = 3,
+    sites: str = "",
+    product: Sequence[str] = TRIO_SENTINEL,
 ) -> Iterator[Generated]:
     """Hosts from 10.0.0.1 on, not yet booted, and one more machine. `settings` are lines of the master's table in the
     inventory. The `flavour` needs TLS."""
     with open_machines(directory, [*"abcdefg"[:hosts], "outside"]) as machines:
-        yield Generated(directory, machines, Programs(flavour.binary), settings, sites)
+        yield Generated(directory, machines, Programs(flavour.binary, product), settings, sites)

@@ -23,7 +23,7 @@ from tests.lab.harness.processes import LOOPBACK
 from tests.lab.harness.served import served_servers
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import Wrong
-from tests.tools.figures.pages import rounded, table
+from tests.tools.figures.pages import rounded, spread, table
 
 ROUTES = ("direct", "HAProxy", "relay", "HAProxy and relay")
 LEAST_SHARE, MOST_ADDED_MS = 0.4, 0.3
@@ -79,6 +79,7 @@ class Routes(NamedTuple):
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--runs", type=int, default=3, help="of each load on each route (default %(default)s)")
+    parser.add_argument("--only-verdict", action="store_true", help="measure only the two loads that have a limit")
     parser.set_defaults(servers=Flavour.REDIS70)
 
 
@@ -86,11 +87,12 @@ def run(options: argparse.Namespace) -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     found: dict[Load, Measured] = {}
-    for tls in (True, False):
+    loads = (ONE, FIFTY) if options.only_verdict else LOADS
+    for tls in sorted({one.tls for one in loads}, reverse=True):
         (directory := options.directory / f"tls-{tls}").mkdir()
         with open_lab(directory) as lab:
             routes = _start(lab, options.servers, tls=tls)
-            for load in (one for one in LOADS if one.tls is tls):
+            for load in (one for one in loads if one.tls is tls):
                 count = max(options.runs, VERDICT_RUNS if load in (ONE, FIFTY, LARGE) else 0)
                 runs = [{route: _measure(routes, route, load) for route in ROUTES} for _ in range(count)]
                 found[load] = Measured(runs, _peak_mb(routes.serve_pid))
@@ -98,12 +100,13 @@ def run(options: argparse.Namespace) -> int:
     share = found[FIFTY].ratio("relay")
     added_ms = statistics.median(one["relay"] - one["direct"] for one in found[ONE].runs)
     is_good = share >= LEAST_SHARE and added_ms <= MOST_ADDED_MS
-    print(f"verdict: {'good' if is_good else 'bad'}; {share:.0%} of the direct throughput, {added_ms:.2f} ms more")
+    shares = spread([one["relay"] / one["direct"] for one in found[FIFTY].runs])
+    print(f"verdict: {'good' if is_good else 'bad'}; {shares} of the direct throughput, {added_ms:.2f} ms more")
     return int(not is_good)
 
 
 def _rows(found: dict[Load, Measured]) -> Iterator[tuple[str, ...]]:
-    for load in LOADS:
+    for load in sorted(found, key=LOADS.index):
         its = found[load]
         ratios = (f"{rounded(its.median(route))} ({its.ratio(route):.2f}x)" for route in ROUTES[1:])
         yield load.title, rounded(its.median("direct")), *ratios, f"{its.peak_mb:.0f}"

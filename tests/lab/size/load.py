@@ -29,10 +29,10 @@ def _value() -> str:
 
 
 def write_dump(path: Path, keys: int) -> None:
-    """An RDB file of strings, without a checksum."""
+    """An RDB file of strings, without a checksum. Like a server's, it announces its keys, or it would load slower."""
     length = (0x4000 | VALUE_BYTES).to_bytes(2)
     with path.open("wb") as file:
-        file.write(b"REDIS0009\xfe\x00")
+        file.write(b"REDIS0009\xfe\x00\xfb\x80%b\x00" % keys.to_bytes(4))
         for number in range(keys):
             key = b"key:%d" % number
             file.write(b"\x00%c%b%b%b" % (len(key), key, length, _value().encode()))

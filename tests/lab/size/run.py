@@ -54,12 +54,18 @@ class Column:
 
     setup: str
     megabytes: int
+    commit: str | None = None
+    """Of the product; None for the checkout."""
     outcomes: dict[Fault, Outcome] = Factory(dict)
     sizes: dict[str, int] = Factory(dict)
     """In bytes."""
 
     def name(self, number: int) -> str:
-        return f"{self.setup.split()[0].lower()}-{self.megabytes}-{number}"
+        return "-".join(map(str, filter(None, (self.setup.split()[0].lower(), self.commit, self.megabytes, number))))
+
+    @property
+    def title(self) -> str:
+        return f"{self.setup} at {self.commit}" if self.commit else self.setup
 
     def save(self, file: Path) -> None:
         outcomes = {fault.__name__: astuple(one) for fault, one in self.outcomes.items()}
@@ -81,7 +87,7 @@ def median_of(runs: Sequence[Column]) -> Column:
         for fault in first.outcomes
     }
     sizes = {name: max(one.sizes[name] for one in runs) for name in first.sizes}
-    return Column(first.setup, first.megabytes, outcomes, sizes)
+    return Column(first.setup, first.megabytes, first.commit, outcomes, sizes)
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -91,6 +97,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--runs", type=int, default=1, help="report the medians of this many runs (default: 1)")
     parser.add_argument("--results", type=Path, help="save each result in this folder, and resume from those in it")
     parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
+    parser.add_argument("--beside", metavar="COMMIT", help="also measure the set-ups of init with this commit")
     parser.add_argument("--faults", nargs="+", choices=names, default=names)
     parser.add_argument("--servers", type=Flavour, default=Flavour.REDIS70, help="redis-7.0, or chosen for TEST_SERVER")
 
@@ -98,21 +105,26 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     shutil.rmtree(FOLDER, ignore_errors=True)
     FOLDER.mkdir(parents=True)
-    columns, wrong = [], []
+    columns, ranges, wrong = [], [], []
+    kinds = [(one, None) for one in options.setups]
+    kinds += [(one, options.beside) for one in options.setups if options.beside and one not in UNSERVED]
     for megabytes in options.megabytes:
         load.write_dump(dump := FOLDER / "dump.rdb", megabytes * load.KEYS_PER_MB)
         runs = [  # the set-ups alternate, so that a slow period of the machine affects them all
-            [_result(Column(setup, megabytes), number, dump, options) for setup in options.setups]
+            [_result(Column(setup, megabytes, commit), number, dump, options) for setup, commit in kinds]
             for number in range(1, options.runs + 1)
         ]
         columns += map(median_of, zip(*runs, strict=True))
+        ranges += map(_ranges, zip(*runs, strict=True))
         wrong += _forbidden_losses(itertools.chain(*runs))
         dump.unlink()
-    head = [one.setup + f", {one.megabytes:,} MB" * (len(options.megabytes) > 1) for one in columns]
+    head = [one.title + f", {one.megabytes:,} MB" * (len(options.megabytes) > 1) for one in columns]
     rows = [[FAULTS[fault], *(str(one.outcomes[fault]) for one in columns)] for fault in columns[0].outcomes]
     print(table(["time without writes, and acknowledged writes lost", *head], rows), end="\n\n")
     resources = [*map(_resources, columns)]
-    print(table(["", *head], ([name, *(one[name] for one in resources)] for name in resources[0])))
+    print(table(["", *head], ([name, *(one[name] for one in resources)] for name in resources[0])), end="\n\n")
+    if options.runs > 1:
+        print(table(["the range of those times, s", *head], zip([row[0] for row in rows], *ranges, strict=True)))
     wrong += _slower_than_stock(columns)
     print(*wrong, f"verdict: {'bad' if wrong else 'good'}; the logs are in {FOLDER}", sep="\n")
     return int(bool(wrong))
@@ -130,7 +142,7 @@ def _result(column: Column, number: int, dump: Path, options: argparse.Namespace
 
 
 def _measure(column: Column, directory: Path, dump: Path, options: argparse.Namespace) -> None:
-    with open_site(directory, options.servers, column.setup, dump) as (site, peaks):
+    with open_site(directory, options.servers, column.setup, dump, column.commit) as (site, peaks):
         client = load.Application(
             [(host.address, SENTINEL_PORT) for host in site.hosts],
             load.PERIOD_S,
@@ -183,6 +195,11 @@ def downtime_s(kept_at: Sequence[float], since: float) -> float:
     return max(*gaps, sum(gap for gap in gaps if gap > NOTICED_S))
 
 
+def _ranges(runs: Sequence[Column]) -> list[str]:
+    times = ([one.outcomes[fault].without_writes_s for one in runs] for fault in runs[0].outcomes)
+    return [f"{min(its):.1f} to {max(its):.1f}" for its in times]
+
+
 def _resources(column: Column) -> dict[str, str]:
     rows = {}
     for fault, text, count in (
@@ -204,11 +221,11 @@ def _forbidden_losses(runs: Iterable[Column]) -> Iterator[str]:
 
 def _slower_than_stock(columns: Sequence[Column]) -> Iterator[str]:
     stock = {one.megabytes: one.outcomes for one in columns if one.setup == STOCK}
-    for column in (one for one in columns if one.setup == AVAILABLE):
+    for column in (one for one in columns if one.title == AVAILABLE):
         for fault, other in stock.get(column.megabytes, {}).items():
             if column.outcomes[fault].without_writes_s > other.without_writes_s + TOLERANCE_S:
                 yield _finding(column, fault, f"more than {TOLERANCE_S} s slower than {STOCK}")
 
 
 def _finding(column: Column, fault: Fault, what: str) -> str:
-    return f"WRONG: {column.setup}, {column.megabytes} MB, {fault.__name__}: {what}"
+    return f"WRONG: {column.title}, {column.megabytes} MB, {fault.__name__}: {what}"

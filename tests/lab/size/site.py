@@ -14,6 +14,7 @@ from attrs import define
 
 from tests.lab.harness.generated import Generated, Host, Service, open_generated
 from tests.lab.harness.servers import Flavour
+from tests.lab.search import programs
 
 STOCK, DROP_IN, AVAILABLE, DURABLE = SETUPS = ("Redis Sentinel", "drop-in", "available", "durable")
 UNSERVED = (STOCK, DROP_IN)
@@ -56,11 +57,14 @@ def preload(host: Host) -> Path:
 
 
 @contextmanager
-def open_site(directory: Path, flavour: Flavour, setup: str, dump: Path) -> Iterator[tuple[Generated, Peaks]]:
+def open_site(
+    directory: Path, flavour: Flavour, setup: str, dump: Path, commit: str | None = None
+) -> Iterator[tuple[Generated, Peaks]]:
     """The first host starts as the master, with `dump` as its append-only file. Only the durable set-up has an
     HAProxy, next to the client, because that is the way to its relay."""
     directory.mkdir()
-    with open_generated(directory, flavour, f'setup = "{AVAILABLE if setup in UNSERVED else setup}"') as site:
+    settings = f'setup = "{AVAILABLE if setup in UNSERVED else setup}"'
+    with open_generated(directory, flavour, settings, product=programs.product(directory, commit)) as site:
         peaks, first = Peaks(), site.hosts[0]
         shutil.copyfile(dump, preload(first))
         for host in site.hosts:

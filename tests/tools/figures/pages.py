@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import statistics
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -26,6 +27,11 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """In Markdown."""
     first, *others = (f"| {' | '.join(row)} |" for row in (head, *rows))
     return "\n".join([first, "|---" * len(head) + "|", *others])
+
+
+def spread(values: Sequence[float]) -> str:
+    """The median, and the range."""
+    return f"{rounded(statistics.median(values))} ({rounded(min(values))} to {rounded(max(values))})"
 
 
 def rounded(value: float) -> str:
