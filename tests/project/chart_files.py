@@ -35,6 +35,7 @@ def sizing_table() -> str:
     table = {
         "assumedLimit": sizing.ASSUMED_LIMIT,
         "withAppendOnlyFile": sizing.WITH_APPEND_ONLY_FILE,
+        "fastResync": sizing.FAST_RESYNC,
         "steps": [{"limit": step, "settings": sizing.replication_settings(step)} for step in sizing.STEPS],
     }
     return json.dumps(table, indent=1) + "\n"

@@ -4,6 +4,7 @@ the objects of an earlier rendering."""
 from __future__ import annotations
 
 import base64
+import copy
 import json
 import re
 import shutil
@@ -152,6 +153,19 @@ def test_only_a_release_that_is_known_to_be_new_flushes_by_default(
     assert status == 0, output
     assert ("appendfsync always no-appendfsync-on-rewrite no" in output) is flushes
     assert ("survive a power failure" in output) is flushes
+
+
+@pytest.mark.parametrize(
+    ("before", "is_fast"), [("an empty cluster", True), ("no cluster", False), ("installed", False), ("fast", True)]
+)
+def test_only_a_new_release_gets_a_fast_resync_and_keeps_it(before: str, is_fast: bool, tmp_path: Path) -> None:
+    new: dict[str, Any] = {"no cluster": {}, "an empty cluster": {"StatefulSet": {"": {"items": []}}}}
+    objects = new[before] if before in new else copy.deepcopy(cluster(DURABLE))
+    if before == "fast":
+        objects["ConfigMap"]["shop"]["data"]["valkey.conf"] += "\n# fast resynchronisation"
+    status, output = upgrade(objects, DURABLE, tmp_path, is_new=before in new)
+    assert status == 0, output
+    assert ("# fast resynchronisation rdbcompression no replica-lazy-flush yes" in output) is is_fast
 
 
 @pytest.mark.parametrize(("threads", "warns"), [(1, False), (4, True)])

@@ -25,7 +25,10 @@ def test_each_figure_of_several_runs_is_its_own_median_and_each_size_the_peak() 
 
 
 def test_a_saved_run_is_restored_whole(tmp_path) -> None:
-    measured, restored = Column("drop-in", 1, None, {crash: Outcome(2.5, 70, 10.0)}, {"memory": 5}), Column("drop-in", 1)
+    measured, restored = (
+        Column("drop-in", 1, None, {crash: Outcome(2.5, 70, 10.0)}, {"memory": 5}),
+        Column("drop-in", 1),
+    )
     measured.save(file := tmp_path / "results/run.json")
     restored.restore(file)
     assert restored == measured

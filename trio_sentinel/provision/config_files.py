@@ -95,6 +95,7 @@ def server_conf(master: Master, host: str, vault: Vault) -> str:
         f"masterauth {vault.secret(master, REPLICATION).current}",
         "appendonly yes",
         *flushing.lines_for(master),
+        *(sizing.FAST_RESYNC if vault.masters[master.name].has_fast_resync else ()),
         *sizing.defaults_for(master.server_config),
     ]
     if master.server_config:

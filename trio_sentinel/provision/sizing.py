@@ -21,6 +21,11 @@ WITH_APPEND_ONLY_FILE: Final = ("save 3600 1", "shutdown-on-sigterm nosave")
 """No start reads the dump of such a server, and each dump costs a fork and seconds for every GB. One an hour keeps
 ``dump.rdb`` usable for backups that copy it. Leave both out if the user has `save` rules, because these add up."""
 
+FAST_RESYNC: Final = ("rdbcompression no", "replica-lazy-flush yes")
+"""A durable master accepts no writes until a replica has loaded its snapshot. Compression takes most of the time to
+send one, and freeing the old data delays its load. Only new masters get these lines, because an installed one may have
+no room for larger files."""
+
 
 def memory_bytes(text: str) -> int | None:
     """A size such as ``2gb``; None if a server would reject it."""

@@ -86,6 +86,8 @@ class MasterRecord(Struct, kw_only=True):
     """Set if its applications were given that port."""
     advertises_relay: bool = False
     appendfsync: AppendFsync | None = None
+    has_fast_resync: bool = False
+    """Whether it has `sizing.FAST_RESYNC`, which is decided in its first run."""
 
 
 class Vault(Struct, kw_only=True):
@@ -128,7 +130,7 @@ def update(
         _retire(vault)
     for name in dict.fromkeys(name for word in rotate for name in _matching(vault, word)):
         _rotate(vault, name, now)
-    before, vault.hosts, vault.masters = vault.hosts, {}, {}
+    before, known, vault.hosts, vault.masters = vault.hosts, vault.masters, {}, {}
     authority, days = vault.authority.current, deployment.certificate_days
     for group in deployment.groups:
         # A client that connects through HAProxy on one host gets the certificate of another.
@@ -150,6 +152,7 @@ def update(
                 discovery_port=group.discovery_port if master.discovery else None,
                 advertises_relay=master.advertises_relay,
                 appendfsync=master.appendfsync,
+                has_fast_resync=master.name not in known or known[master.name].has_fast_resync,
             )
 
 

@@ -28,6 +28,8 @@ from tests.lab.harness.machines import SERVER_PORT
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import wait_until
 from tests.lab.moves.importing import require, writing
+from tests.lab.search import programs
+from tests.tools.figures.pages import spread
 from trio_sentinel.model.servers.data.file_starts import MAY_BE_CUT, RESTORED
 
 LIMIT_S = 900.0
@@ -98,7 +100,8 @@ def watching_memory(site: Generated, master: Host) -> Iterator[dict[str, float]]
         thread.join()
 
 
-def restore(site: Generated, master: Host, backup: Path) -> None:
+def restore(site: Generated, master: Host, backup: Path) -> float:
+    """Returns the seconds without writes."""
     service = master.services["server"]
 
     def is_in_sync() -> bool:
@@ -124,6 +127,7 @@ def restore(site: Generated, master: Host, backup: Path) -> None:
     print(f"without writes: {gap_s:.1f} s; replicas in sync after {in_sync_s:.1f} s")
     print("peak memory:", ", ".join(f"{kind} {mb:.0f} MB" for kind, mb in peaks.items()), flush=True)
     operate(site, "resume", NAME)
+    return gap_s
 
 
 def check_afterwards(site: Generated, megabytes: int) -> None:
@@ -154,24 +158,35 @@ def load_plainly(flavour: Flavour, backup: Path) -> None:
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--megabytes", type=int, nargs="+", default=[100])
     parser.add_argument("--setup", choices=("available", "durable"), default="available")
+    parser.add_argument("--runs", type=int, default=1, help="(default %(default)s)")
+    parser.add_argument("--beside", metavar="COMMIT", help="alternate with the product of this commit")
     parser.set_defaults(servers=Flavour.REDIS70)
 
 
+def measure(options: argparse.Namespace, megabytes: int, commit: str | None) -> float:
+    with TemporaryDirectory(prefix="restore-") as name:  # `options.directory` is in memory
+        directory, backup = Path(name), Path(name, "backup.rdb")
+        product = programs.product(directory, commit)
+        try:
+            with open_generated(directory, options.servers, f'setup = "{options.setup}"', product=product) as site:
+                for host in site.hosts:
+                    host.boot()
+                take_backup(site, site.wait_healthy(), megabytes, backup)
+                print(f"\nA backup of {backup.stat().st_size / 1e6:.0f} MB, {options.setup} set-up", flush=True)
+                gap_s = restore(site, site.wait_healthy(LIMIT_S), backup)
+                check_afterwards(site, megabytes)
+        finally:
+            for log in directory.glob("*/*.out"):
+                shutil.copy(log, options.directory / f"{log.parent.name}-{log.name}")
+        load_plainly(options.servers, backup)
+    return gap_s
+
+
 def run(options: argparse.Namespace) -> int:
+    commits = [None, *filter(None, [options.beside])]
     for megabytes in options.megabytes:
-        with TemporaryDirectory(prefix="restore-") as name:  # `options.directory` is in memory
-            directory, backup = Path(name), Path(name, "backup.rdb")
-            try:
-                with open_generated(directory, options.servers, f'setup = "{options.setup}"') as site:
-                    for host in site.hosts:
-                        host.boot()
-                    take_backup(site, site.wait_healthy(), megabytes, backup)
-                    print(f"\nA backup of {backup.stat().st_size / 1e6:.0f} MB, {options.setup} set-up", flush=True)
-                    restore(site, site.wait_healthy(LIMIT_S), backup)
-                    check_afterwards(site, megabytes)
-            finally:
-                for log in directory.glob("*/*.out"):
-                    shutil.copy(log, options.directory / f"{log.parent.name}-{log.name}")
-            load_plainly(options.servers, backup)
+        runs = [[measure(options, megabytes, commit) for commit in commits] for _ in range(options.runs)]
+        for commit, gaps_s in zip(commits, zip(*runs, strict=True), strict=True):
+            print(f"{megabytes} MB, {commit or 'this checkout'}: {spread(gaps_s)} s without writes")
     print("verdict: good")
     return 0

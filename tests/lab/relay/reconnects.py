@@ -60,7 +60,8 @@ def run(options: argparse.Namespace) -> int:
             found[route + version].append(_measure(site, site.wait_healthy(), port, options.clients, options.group))
             print(f"  {route}{version}: {found[route + version][-1]}", file=sys.stderr, flush=True)
     columns = (map(spread, zip(*runs, strict=True)) for runs in found.values())
-    print(table((f"{options.clients:,} new connections", *found), zip(ROWS, *columns, strict=True)))
+    title = f"{options.clients:,} new connections" + (f" with {options.group}" if options.group else "")
+    print(table((title, *found), zip(ROWS, *columns, strict=True)))
     ratios = [relay.took_s / direct.took_s for direct, relay in zip(found["direct"], found["relay"], strict=True)]
     is_good = all(one.waited_s <= LONGEST_WAIT_S and not one.failovers for one in found["relay"])
     print(f"verdict: {'good' if is_good else 'bad'}; the relay takes {spread(ratios)} times as long")

@@ -1,7 +1,7 @@
 """``make figures``: measure everything in docs/performance.md, and write its tables and those in the README.
 
 Run it as root on idle cores, which takes about five hours on two. It needs the same programs as the labs ``haproxy``,
-``libraries`` and ``cluster``.
+``libraries``, ``etcd`` and ``cluster``.
 """
 
 from __future__ import annotations
@@ -34,6 +34,8 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "durable-days": partial(programs.durable_days, seed),
         "relay": programs.relay,
         "relay-speed": programs.relay_speed,
+        "reconnects": programs.reconnects,
+        "etcd": programs.etcd,
         "flushing": programs.flushing,
         "libraries": programs.libraries,
         "load-balancers": programs.load_balancers,

@@ -31,7 +31,8 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def spread(values: Sequence[float]) -> str:
     """The median, and the range."""
-    return f"{rounded(statistics.median(values))} ({rounded(min(values))} to {rounded(max(values))})"
+    median, least, most = map(rounded, (statistics.median(values), min(values), max(values)))
+    return median if least == most else f"{median} ({least} to {most})"
 
 
 def rounded(value: float) -> str:

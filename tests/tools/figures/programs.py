@@ -151,7 +151,7 @@ def size() -> str:
     the same committed source are kept."""
     source = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD:trio_sentinel"], cwd=REPOSITORY, text=True)
     output = _output(f"tests.lab size --runs 3 --results build/size-results/{source.strip()}")
-    return "\n\n".join("\n".join(_table_in(part)) for part in output.split("\n\n"))
+    return "\n\n".join("\n".join(_table_in(part)) for part in output.split("\n\n")[:2])
 
 
 def relay() -> str:
@@ -162,6 +162,17 @@ def relay() -> str:
 def relay_speed() -> str:
     """Next to a direct connection and HAProxy."""
     return "\n".join(_table_in(_output("tests.lab relay-speed")))
+
+
+def reconnects() -> str:
+    """With the key exchange that this machine prefers, and with the fastest one."""
+    outputs = (_output(f"tests.lab reconnects {option}") for option in ("", "--group X25519"))
+    return "\n\n".join("\n".join(_table_in(one)) for one in outputs)
+
+
+def etcd() -> str:
+    """Next to the durable set-up."""
+    return "\n".join(_table_in(_output("tests.lab etcd")))
 
 
 def flushing() -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import tomllib
 from pathlib import Path
 
@@ -118,6 +119,23 @@ def test_a_memory_limit_that_the_servers_reject_is_refused(init, size: str) -> N
 def test_dumps_are_left_alone_where_the_user_relies_on_them(line: str) -> None:
     assert set(sizing.WITH_APPEND_ONLY_FILE) <= set(sizing.defaults_for(["appendonly yes"]))
     assert set(sizing.WITH_APPEND_ONLY_FILE).isdisjoint(sizing.defaults_for([line]))
+
+
+def test_only_a_new_master_gets_a_fast_resync_and_its_own_lines_come_later(init) -> None:
+    def compression(name: str) -> list[str]:
+        lines = Path(f"shop/hosts/10.0.0.1/servers/{name}/server.conf").read_text().splitlines()
+        return [line for line in lines if line.startswith("rdbcompression")]
+
+    Path("shop.toml").write_text(OF_0_2_0)
+    for _ in range(2):
+        assert (init("shop")[0], compression("shop")) == (0, ["rdbcompression no"])
+    vault = json.loads(Path("shop/secrets.json").read_text())
+    del vault["masters"]["shop"]["has_fast_resync"]  # as in 0.4.0
+    Path("shop/secrets.json").write_text(json.dumps(vault))
+    Path("shop.toml").write_text(f'{OF_0_2_0}[masters.texts]\nport = 6380\nserver_config = ["rdbcompression yes"]\n')
+    for _ in range(2):
+        assert (init("shop")[0], compression("shop")) == (0, [])
+        assert compression("texts") == ["rdbcompression no", "rdbcompression yes"]
 
 
 @pytest.mark.parametrize("setup", ["available", "durable"])

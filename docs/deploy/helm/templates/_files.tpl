@@ -16,8 +16,27 @@ protected-mode no
 appendonly yes
 {{- end }}
 {{- include "trio-sentinel.flushSettings" . }}
+{{- include "trio-sentinel.resyncSettings" . }}
 {{- include "trio-sentinel.sizedSettings" . }}
 {{ trim .Values.configuration }}
+{{- end -}}
+
+{{/*
+Takes (list ROOT MARK), for a default of the servers whose lines begin with the comment MARK. "new" for a new release,
+"installed" for one that has it, and otherwise empty: an installed release keeps what it has, so that no server restarts.
+
+"helm template" cannot tell the two apart, and must not change a running release. It is recognised by a lookup that
+returns nothing, where a cluster returns at least an empty list.
+*/}}
+{{- define "trio-sentinel.hasDefault" -}}
+{{- $root := first . -}}
+{{- $name := include "trio-sentinel.name" $root -}}
+{{- $installed := lookup "v1" "ConfigMap" $root.Release.Namespace $name -}}
+{{- if $installed -}}
+  {{- if dig "data" "valkey.conf" "" $installed | contains (last .) }}installed{{ end -}}
+{{- else if and $root.Release.IsInstall (lookup "apps/v1" "StatefulSet" $root.Release.Namespace "") -}}
+  new
+{{- end -}}
 {{- end -}}
 
 {{- define "trio-sentinel.sentinel.conf" -}}

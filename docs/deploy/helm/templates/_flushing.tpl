@@ -1,19 +1,13 @@
 {{/*
-The lines with which the servers flush each write; empty if the chart leaves them at "appendfsync everysec".
-
-By default only a new durable release gets them. An installed one keeps what it has, also if the set-up changes, so that
-no server restarts. "helm template" cannot tell the two apart, and must not slow down a running release: it is recognised
-by a lookup that returns nothing, where a cluster returns at least an empty list.
+The lines with which the servers flush each write; empty if the chart leaves them at "appendfsync everysec". By default
+only a new durable release gets them, and it keeps them if the set-up changes.
 */}}
 {{- define "trio-sentinel.flushSettings" -}}
 {{- $mark := "# durability.appendfsync" -}}
 {{- $isWanted := eq (toString .Values.durability.appendfsync) "always" -}}
 {{- if not .Values.durability.appendfsync -}}
-  {{- $name := include "trio-sentinel.name" . -}}
-  {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
-  {{- if $installed -}}
-    {{- $isWanted = dig "data" "valkey.conf" "" $installed | contains $mark -}}
-  {{- else if and .Release.IsInstall (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
+  {{- $isWanted = include "trio-sentinel.hasDefault" (list . $mark) -}}
+  {{- if eq $isWanted "new" -}}
     {{- $isWanted = include "trio-sentinel.sentinel.toml" . | include "trio-sentinel.confirmations" | int -}}
   {{- end -}}
 {{- end -}}

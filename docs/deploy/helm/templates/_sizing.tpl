@@ -17,6 +17,15 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The lines that shorten a full resynchronisation. An installed release may have no room for their larger files. */}}
+{{- define "trio-sentinel.resyncSettings" -}}
+{{- $mark := "# fast resynchronisation" -}}
+{{- if include "trio-sentinel.hasDefault" (list . $mark) }}
+{{ $mark }}
+{{ (.Files.Get "sizing.json" | fromJson).fastResync | join "\n" }}
+{{- end -}}
+{{- end -}}
+
 {{/* The bytes of data that a server may hold, or 0 if nothing limits them. Forks and buffers need half of a container. */}}
 {{- define "trio-sentinel.maxmemory" -}}
 {{- $units := dict "k" 1e3 "m" 1e6 "g" 1e9 "kb" 0x1p10 "mb" 0x1p20 "gb" 0x1p30 -}}
