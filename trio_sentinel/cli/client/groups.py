@@ -8,17 +8,17 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
 from attrs import define, field, frozen
-from rich.console import RenderableType
-from rich.text import Text
+lazy from rich.console import RenderableType
+lazy from rich.text import Text
 
-from trio_sentinel.cli.client import run
-from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Unusable, Where
 from trio_sentinel.client.connection import SERVER, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.model.reasons.reason import Reason, listed
 from trio_sentinel.model.reasons.refusals import NO_SUCH_HOST
 from trio_sentinel.wire.fields import instances_of
 from trio_sentinel.wire.replies import ErrorText
+lazy from trio_sentinel.cli.client import run
+lazy from trio_sentinel.cli.screens import page
 
 Command: TypeAlias = Callable[[argparse.Namespace, Sequence[Where], Access], Awaitable[int]]
 
