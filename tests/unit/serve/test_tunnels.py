@@ -20,6 +20,7 @@ from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.tunnels import TOTAL_BYTES, TUNNEL_BYTES, Tunnels
 
 CLIENTS = 4
+CHANGE_CIPHER = b"\x14\x03\x03\x00\x01\x01"
 REPLY = random.Random(0).randbytes(1_000_000)
 
 
@@ -73,7 +74,7 @@ async def test_each_part_of_a_large_reply_awaits_a_later_barrier_within_the_limi
 
 @define
 class Rig:
-    """A relay before a server that echoes, and records the first request of each connection."""
+    """A relay before a server that echoes, and records each request."""
 
     reactor: EagerReactor
     tunnels: Tunnels
@@ -108,10 +109,9 @@ class Rig:
 async def rig(nursery, monkeypatch):
     async def echo(stream: trio.SocketStream) -> None:
         with suppress(trio.BrokenResourceError):
-            if request := await stream.receive_some():
+            async for request in stream:
                 rig.requests.append(request)
                 await stream.send_all(request)
-                await stream.receive_some()
 
     monkeypatch.setattr(handshakes, "AT_ONCE", 2)
     monkeypatch.setattr(handshakes, "ANSWER_S", math.inf)
@@ -130,7 +130,7 @@ async def rig(nursery, monkeypatch):
 
 
 def hello(number: int) -> bytes:
-    return b"\x16%d" % number
+    return b"\x16\x03\x01\x00\x01%d" % number
 
 
 async def test_handshakes_await_a_barrier_and_go_newest_first_while_other_clients_pass(rig) -> None:
@@ -151,6 +151,43 @@ async def test_a_client_that_was_silent_at_first_queues_too(rig, monkeypatch) ->
         await stream.send_all(hello(number))
     await rig.assert_stays_at(2)
     await rig.confirm_until(lambda: len(rig.requests) == 3)
+
+
+async def test_the_second_hello_after_a_retry_request_queues_too(rig) -> None:
+    streams = [await rig.connect(hello(number)) for number in range(3)]
+    await rig.confirm_until(lambda: len(rig.requests) == 3 and not rig.tunnels.handshakes.begun)
+    for number, stream in enumerate(streams):
+        await stream.send_all(CHANGE_CIPHER + hello(number))
+    await rig.assert_stays_at(5)
+    await rig.confirm_until(lambda: len(rig.requests) == 6)
+
+
+async def test_an_incomplete_hello_takes_no_turn(rig) -> None:
+    streams = [await rig.connect(b"") for _ in range(3)]
+    for stream in streams:
+        await stream.send_all(hello(0)[:4])
+    await rig.connect(hello(1))
+    await rig.assert_stays_at(1)
+    await streams[0].send_all(hello(0)[4:])
+    await rig.assert_stays_at(2)
+    assert rig.requests == [hello(1), hello(0)]
+
+
+@pytest.mark.parametrize(
+    ("data", "flight"),
+    [
+        (b"PING\r\n", (False, True)),
+        (hello(0) * 2, (True, False)),
+        (CHANGE_CIPHER, (False, False)),
+        (CHANGE_CIPHER + b"\x17\x03", (False, True)),
+        (hello(0) + CHANGE_CIPHER + b"\x17", (True, True)),
+        *((hello(0) + hello(1)[:length], None) for length in range(1, 6)),
+        (b"\x16\x03\x01\xff\xff".ljust(handshakes.FLIGHT_BYTES), (True, True)),
+    ],
+    ids=lambda one: repr(one)[:40],
+)
+def test_a_flight_ends_with_a_whole_record_or_with_other_bytes(data: bytes, flight) -> None:
+    assert handshakes.read_flight(data) == flight
 
 
 async def test_a_handshake_whose_client_has_left_costs_the_server_nothing(rig) -> None:

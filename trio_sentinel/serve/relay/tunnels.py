@@ -1,13 +1,13 @@
 """The relay's data path: each client has a tunnel to the server, which holds replies until a barrier is confirmed.
 
-1. Bytes are never parsed, so TLS, scripts, transactions and blocking commands pass through. The relay answers only
-   the sentinels' probe itself, so a connection counts as a client once it has begun with anything else.
+1. Commands are never parsed, so TLS, scripts, transactions and blocking commands pass through. The relay answers
+   only the sentinels' probe itself, so a connection counts as a client once it has begun with anything else.
 2. A reply is released only by a barrier that was sent after it arrived. All tunnels share one barrier at a time.
 3. Requests are read even while replies are backed up, because a client may send a whole pipeline before it reads. The
    replies then wait in the server, under its own output buffer limits.
 4. A tunnel connects to the address that its client connected to. So the server sees a loopback connection only for a
    local client, and enforces ``protected-mode`` itself.
-5. A client whose first byte begins a TLS handshake waits until the server has room for that (``handshakes.py``).
+5. Each step of a TLS handshake waits until the server has room for it (``handshakes.py``).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from trio_sentinel.runtime.sockets.dialing import Dialing
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
 from trio_sentinel.serve.relay.eager_reactor import EagerReactor
-from trio_sentinel.serve.relay.handshakes import FIRST_BYTE, Handshakes
+from trio_sentinel.serve.relay.handshakes import Handshakes, read_flight
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.wire import relay_probe
 
@@ -70,7 +70,8 @@ class Tunnel:
     """... and how many of them await a barrier."""
     _is_server_gone: bool = False
     _may_be_probe: bool = True
-    _has_sent: bool = False
+    _flight: bytes | None = b""
+    """The incomplete records of a TLS handshake; None once the client has sent anything else."""
 
     @property
     def is_remote(self) -> bool:
@@ -110,21 +111,36 @@ class Tunnel:
     # ------------------------------------------------------------ requests
 
     def _forward(self, data: bytes) -> None:
-        if self._server is not None and self._has_sent and not self._all.holds_requests:
-            self._server.send(data)
-            if self._server.unsent:
-                self._client.pause()
-        elif self._may_be_probe and data == relay_probe.REQUEST:
+        if self._flight is not None:
+            self._begin(self._flight + data)
+        elif self._server is not None and not self._all.holds_requests:
+            self._send(self._server, data)
+        else:
+            self._hold_back(data)
+
+    def _begin(self, data: bytes) -> None:
+        """The client has sent no command yet."""
+        if self._may_be_probe and data == relay_probe.REQUEST:
             self._client.send(self._all.answer(self))
             self.close()
+        elif (flight := read_flight(data)) is None:
+            self._flight = data
         else:
-            is_first, self._has_sent = not self._has_sent, True
-            self._request += data
-            self._client.pause()
-            if is_first and data.startswith(FIRST_BYTE):
+            self._flight = None if flight.is_last else b""
+            self._hold_back(data)
+            if flight.has_handshake:
                 self._all.queue_handshake(self)
             self.count_as_client()
             self.resume()
+
+    def _hold_back(self, data: bytes) -> None:
+        self._request += data
+        self._client.pause()
+
+    def _send(self, server: SocketTransport, data: bytes) -> None:
+        server.send(data)
+        if server.unsent:
+            self._client.pause()
 
     def resume(self) -> None:
         """Forward requests again, if that is possible."""
@@ -132,8 +148,7 @@ class Tunnel:
         if self._server is not None and not (is_held or self._server.unsent):
             request, self._request = self._request, b""
             self._client.resume()
-            if request:
-                self._forward(request)
+            self._send(self._server, request)
 
     def close_if_abandoned(self) -> None:
         """A client that has timed out sends its request again, and its BRPOP would take a job that is never read."""
@@ -282,9 +297,10 @@ class Tunnels:
         tunnel.connect(self._reactor, self._server_port)
 
     def queue_handshake(self, tunnel: Tunnel) -> None:
-        """Hold its first request back until the server has room for it."""
-        self.handshakes.queued[tunnel] = None
-        self._reactor.defer(self._begin_handshakes)
+        """Hold its request back until the server has room for it, unless it continues a step that has begun."""
+        if tunnel not in self.handshakes.begun:
+            self.handshakes.queued[tunnel] = None
+            self._reactor.defer(self._begin_handshakes)
 
     def _begin_handshakes(self) -> None:
         for tunnel in self.handshakes.begin() if self._is_admitting and not self.holds_requests else ():
