@@ -117,7 +117,8 @@ def restore(site: Generated, master: Host, backup: Path) -> float:
         service.end()
         service.start()
         with watching_memory(site, master) as peaks:
-            wait_until(is_in_sync, "the replicas are in sync", seconds=LIMIT_S, pause=0.2)
+            # Each check opens TLS connections, which take processor time from the restore.
+            wait_until(is_in_sync, "the replicas are in sync", seconds=LIMIT_S, pause=1)
             in_sync_s, before = time.monotonic() - began, len(acknowledged)
             wait_until(lambda: len(acknowledged) > before, "the client writes again", seconds=LIMIT_S)
     gap_s = max(later - earlier for earlier, later in pairwise(acknowledged.values()))
