@@ -28,7 +28,8 @@ DRAIN_S: Final = 0.5
 WAIT_MS: Final = 1000
 LONGEST_WAIT_MS: Final = 16_000
 SETTINGS: Final = tuple(fence.settings(0))
-CHECK: Final = resp.bulks(("CONFIG", "GET", *SETTINGS)) + resp.bulks(("INFO", "replication"))
+CHECK_WORDS: Final = (("CONFIG", "GET", *SETTINGS), ("INFO", "replication"))
+CHECK: Final = b"".join(map(resp.bulks, CHECK_WORDS))
 TRIAL: Final = (
     ("MULTI",),
     ("CONFIG", "GET", fence.REQUIRED),

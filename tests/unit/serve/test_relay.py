@@ -191,6 +191,30 @@ async def test_a_server_that_cannot_confirm_gets_no_request(relay, autojump_cloc
     assert why in line
 
 
+@pytest.mark.parametrize(("name", "value"), [("role", "slave"), ("lags", (0, 9, 9))])
+async def test_clients_that_keep_retrying_cost_an_unready_server_no_new_connections(relay, autojump_clock, name, value):
+    before, sessions, clients = getattr(relay.master, name), [], []
+    setattr(relay.master, name, value)
+    for _ in range(30):
+        clients.append(relay.connect())
+        await clients[-1].ask("SET a 1")
+        await trio.sleep(0.1)
+        sessions += relay.master.sessions
+    assert (await clients[1].read(), clients[1].is_closed, relay.master.keys) == (b"", True, {})
+    assert len(sessions) > 20 and all(one is sessions[0] for one in sessions)
+    setattr(relay.master, name, before)
+    client = relay.connect()
+    assert await client.ask("SET b 1") + await client.read(after_s=0.1) == OK
+
+
+async def test_a_client_of_an_unready_server_that_freezes_leaves_when_it_is_replaced(relay, autojump_clock):
+    relay.master.lags, client = (0, 9, 9), relay.connect()
+    assert await client.ask("SET a 1") + await client.read(after_s=0.3) == b""
+    relay.master.is_frozen = True
+    ENDINGS["replaced"](relay)
+    assert (await client.read(after_s=5), client.is_closed) == (b"", True)
+
+
 @pytest.mark.parametrize(("name", "value"), [("lags", ()), ("errors", {"INFO": "BUSY"})])
 async def test_a_new_client_waits_for_a_master_that_is_nearly_ready(relay, autojump_clock, name, value):
     usual, client = getattr(relay.master, name), relay.connect()

@@ -14,7 +14,8 @@ from attrs import Factory, define
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.interfaces import Transport
 from trio_sentinel.runtime.sockets.transport import CLOSED_BY_PEER
-from trio_sentinel.wire import barrier
+from trio_sentinel.wire import barrier, resp
+from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
 
 NOT_MASTER: Final = "the server is not the master"
@@ -166,6 +167,15 @@ class Barriers:
             self._has_failed = True
             self._transport.close(flush=False)
             self._on_failed(reason)
+
+
+def why_unready(settings: object, info: object) -> str:
+    """How the first check of a connection would fail, by its decoded replies; empty if it might not."""
+    if not (isinstance(settings, list) and isinstance(info, str)):
+        return ""
+    if barrier.replid_as_master(resp.encode(info)) is None:
+        return NOT_MASTER
+    return TOO_FEW if barrier.is_fence_closing(resp.encode(info), barrier.confirmations(fields_of(settings))) else ""
 
 
 def _error_in(*replies: Reply) -> str:

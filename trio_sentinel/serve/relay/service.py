@@ -11,9 +11,10 @@ import trio
 from trio_sentinel.adapters.network import open_listeners
 from trio_sentinel.adapters.system import fit_descriptors, keep_freed_memory
 from trio_sentinel.client.access import Access, Unusable
+from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, open_connection
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
-from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
+from trio_sentinel.serve.relay.barriers import LATE_S, NOT_MASTER, TOO_FEW, why_unready
 from trio_sentinel.serve.relay.eager_reactor import EagerReactor
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.replacement import Replacement
@@ -21,7 +22,7 @@ from trio_sentinel.serve.relay.self_test import why_denied
 from trio_sentinel.serve.relay.term import Term
 from trio_sentinel.serve.relay.tunnels import Tunnels
 from trio_sentinel.serve.supervisor import Plan
-from trio_sentinel.wire import relay_probe
+from trio_sentinel.wire import barrier, relay_probe
 from trio_sentinel.wire.conf.directives import DEFAULT_BIND, Directives
 
 MAX_CLIENTS: Final = 10_000
@@ -31,6 +32,8 @@ SPARE_BYTES: Final = 8 * 1024 * 1024
 PATIENCE_S: Final = 2.0
 """How long a new client waits for a master that has too few replicas, as just after a promotion."""
 AGAIN_S: Final = 0.05
+RETRY_S: Final = 1.0
+"""Clients that were refused are expected back within this time."""
 REREAD_S: Final = 1.0
 TEST_S: Final = 2.0
 
@@ -63,8 +66,7 @@ class Relay:
             await nursery.start(self._reactor.run)
             nursery.start_soon(self._test_while_probed)
             while True:
-                while not self._tunnels.waiting:
-                    await self._tunnels.arrived.park()
+                await self._wait_for_clients()
                 began_s = trio.current_time()
                 term = Term(
                     self._reactor, self._tunnels, self._server, lambda: self._access, self._replacement, self._warn
@@ -79,9 +81,34 @@ class Relay:
                 if term.disconnected:
                     self.counters.interruptions += 1
                     self._warn(f"The relay has disconnected its clients ({term.disconnected}): {term.why}")
-                # A client that came during the attempt may know of a promotion, so it gets another one.
-                self._refuse(trio.current_time() - PATIENCE_S if term.why == TOO_FEW else began_s, term.why)
-                await trio.sleep(AGAIN_S)
+                await self._refuse(began_s, term.why)
+                if term.why in (NOT_MASTER, TOO_FEW):
+                    await self._refuse_while_unready()
+
+    async def _refuse_while_unready(self) -> None:
+        """Return when a term might succeed, or no client tries any more. A term for each attempt would cost the server
+        a TLS handshake, while it loads or sends the data for which the clients are waiting."""
+        if not await self._has_clients_soon():
+            return
+        with suppress(NoAnswer):
+            opening = open_connection(self._server, self._access, resp3=False, endless=True, longest=FOUND_SERVER)
+            async with opening as connection:
+                while await self._has_clients_soon():
+                    began_s, why = trio.current_time(), ""
+                    with trio.move_on_after(LATE_S):  # only a term notices that a silent server has been replaced
+                        why = why_unready(*await connection.ask_all(barrier.CHECK_WORDS))
+                    if not why:
+                        return
+                    await self._refuse(began_s, why)
+
+    async def _has_clients_soon(self) -> bool:
+        with trio.move_on_after(RETRY_S):
+            await self._wait_for_clients()
+        return bool(self._tunnels.waiting)
+
+    async def _wait_for_clients(self) -> None:
+        while not self._tunnels.waiting:
+            await self._tunnels.arrived.park()
 
     def _answer_probe(self) -> bytes:
         """A relay that waits for its server or for replicas is usable: another master would not help."""
@@ -110,10 +137,13 @@ class Relay:
         await trio.sleep(REREAD_S)
         self._is_rereading = False
 
-    def _refuse(self, accepted_before_s: float, why: str) -> None:
+    async def _refuse(self, began_s: float, why: str) -> None:
+        """After a failed attempt. A client that came during it may know of a promotion, so it gets another one."""
+        accepted_before_s = trio.current_time() - PATIENCE_S if why == TOO_FEW else began_s
         for tunnel in [one for one in self._tunnels.waiting if one.accepted_at_s <= accepted_before_s]:
             self._warn(f"The relay refuses clients: {why}")
             tunnel.close()
+        await trio.sleep(AGAIN_S)
 
     def _cannot_accept(self, reason: str) -> None:
         self._warn(f"The relay cannot accept clients: {reason}. Raise 'ulimit -n' to twice the number of clients")
