@@ -52,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
         if not version:
             leader = _change_to_etcd(site)
             found["etcd"].append([_etcd_rate(site, leader, count, options.seconds) for count in CLIENTS])
-        print(f"  {dict(found)}", file=sys.stderr, flush=True)
+        print(f"  durable{version}: {found[f'durable{version}'][-1]}", file=sys.stderr, flush=True)
     etcd, rows = found.pop("etcd"), []
     for number, count in enumerate(CLIENTS):
         rows.append([f"{count} client{'s' * (count > 1)}", spread([one[number] for one in etcd])])

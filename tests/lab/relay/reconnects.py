@@ -1,8 +1,8 @@
 """Thousands of clients connect at once with TLS, as after a failover: directly, and through the relay.
 
 Three hosts run the durable set-up of ``init``, and one client that is already connected keeps writing. It prints the
-medians of alternating runs, with their range. Bad: through the relay, that client waits for more than a second, or the
-master is replaced. Run it on idle cores.
+medians of alternating runs, with their range. Bad: through the relay, that client waits for more than a second, a new
+one fails, or the master is replaced. Run it on idle cores.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ ROWS = (
     "until all have logged in, s",
     "longest wait of a connected client, s",
     "failovers",
+    "connections that failed",
     "processor time of the client for each, ms",
     "of the server, ms",
     "of `serve`, ms",
@@ -39,6 +40,7 @@ class Storm(NamedTuple):
     took_s: float
     waited_s: float
     failovers: int
+    failed: float
     client_ms: float
     server_ms: float
     serve_ms: float
@@ -63,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
     title = f"{options.clients:,} new connections" + (f" with {options.group}" if options.group else "")
     print(table((title, *found), zip(ROWS, *columns, strict=True)))
     ratios = [relay.took_s / direct.took_s for direct, relay in zip(found["direct"], found["relay"], strict=True)]
-    is_good = all(one.waited_s <= LONGEST_WAIT_S and not one.failovers for one in found["relay"])
+    is_good = all(one.waited_s <= LONGEST_WAIT_S and not (one.failovers or one.failed) for one in found["relay"])
     print(f"verdict: {'good' if is_good else 'bad'}; the relay takes {spread(ratios)} times as long")
     return int(not is_good)
 
@@ -83,10 +85,10 @@ def _measure(site: Generated, master: Host, port: int, count: int, group: str) -
 
     epoch, before_s = site.epoch(), [*map(_processor_s, pids)]
     times_ms, _ = durable.time_writes(site, (master.address, port), connect, pause_s=0.05)
-    took_s, client_s = outputs
+    took_s, client_s, failed = outputs
     used_s = (client_s, *(_processor_s(pid) - was for pid, was in zip(pids, before_s, strict=True)))
     used_ms = [1000 * one / count for one in used_s]
-    return Storm(took_s, max(times_ms) / 1000, site.epoch() - epoch, *used_ms)
+    return Storm(took_s, max(times_ms) / 1000, site.epoch() - epoch, failed, *used_ms)
 
 
 def _processor_s(pid: int) -> float:

@@ -1,7 +1,7 @@
 """``python storm.py HOST PORT CA COUNT GROUP``: open TLS connections all at once, and log in on each as `app`.
 
-The password is on standard input. It prints the seconds until the last login, and its processor time. Like a careful
-application, it verifies each certificate and creates only one TLS context.
+The password is on standard input. It prints the seconds until the last login, its processor time, and how many
+connections were closed before their login. It verifies each certificate, and creates only one TLS context.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ def _log_in(sock: ssl.SSLSocket, password: bytes) -> Iterator[int]:
     sock.sendall(b"AUTH app %b\r\n" % password)
     yield EVENT_READ
     reply = yield from _retried(partial(sock.recv, 100))
-    assert reply == b"+OK\r\n", reply
+    if reply != b"+OK\r\n":
+        raise ConnectionError(reply)
 
 
 def _retried(step: Callable[[], object]) -> Iterator[int]:
@@ -43,7 +44,7 @@ def main(host: str, port: str, ca: str, count: str, group: str) -> None:
     password, tls = sys.stdin.buffer.read(), ssl.create_default_context(cafile=ca)
     if group:
         tls.set_groups(group)
-    selector, sockets = selectors.DefaultSelector(), []
+    selector, sockets, failed = selectors.DefaultSelector(), [], 0
     began_s, used_s = time.monotonic(), time.process_time()
     for _ in range(int(count)):
         sock = tls.wrap_socket(socket.socket(), server_hostname=host, do_handshake_on_connect=False)
@@ -56,11 +57,12 @@ def main(host: str, port: str, ca: str, count: str, group: str) -> None:
         ready = selector.select(SILENCE_S)
         assert ready, f"{len(selector.get_map())} connections got no answer"
         for key, _ in ready:
-            if (event := next(key.data, None)) is None:
+            try:
+                selector.modify(key.fileobj, next(key.data), key.data)
+            except (StopIteration, OSError) as end:
+                failed += isinstance(end, OSError)
                 selector.unregister(key.fileobj)
-            else:
-                selector.modify(key.fileobj, event, key.data)
-    print(time.monotonic() - began_s, time.process_time() - used_s)
+    print(time.monotonic() - began_s, time.process_time() - used_s, failed)
     for sock in sockets:
         sock.close()
 

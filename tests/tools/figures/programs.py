@@ -172,7 +172,7 @@ def reconnects() -> str:
 
 def etcd() -> str:
     """Next to the durable set-up."""
-    return "\n".join(_table_in(_output("tests.lab etcd")))
+    return "\n".join(_table_in(_output("tests.lab etcd --runs 5 --seconds 4")))
 
 
 def flushing() -> str:

@@ -168,10 +168,10 @@ class Client:
 class Relayed:
     """`access` stands for the credentials in the server's files."""
 
-    def __init__(self, nursery: trio.Nursery, monkeypatch, given: list[Address] = SENTINELS) -> None:
+    def __init__(self, nursery: trio.Nursery, monkeypatch, given: list[Address] = SENTINELS, timeout_s=0.1) -> None:
         self.master, self.sentinels = Master(), {one: Sentinel(one) for one in SENTINELS}
         self.network = Network(nursery, monkeypatch, {CONF.here: self.master, HERE: self.master, **self.sentinels})
-        self.access, self.log = Access(user="relay", password="secret", timeout_s=0.1), []
+        self.access, self.log = Access(user="relay", password="secret", timeout_s=timeout_s), []
         reactor = eager_reactor.EagerReactor()
         reactor.sockets, reactor.stopwatch_s = self.network, trio.current_time
         monkeypatch.setattr(eager_reactor, "WAIT_S", 0)

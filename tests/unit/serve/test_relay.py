@@ -207,7 +207,8 @@ async def test_clients_that_keep_retrying_cost_an_unready_server_no_new_connecti
     assert await client.ask("SET b 1") + await client.read(after_s=0.1) == OK
 
 
-async def test_a_client_of_an_unready_server_that_freezes_leaves_when_it_is_replaced(relay, autojump_clock):
+async def test_a_client_of_an_unready_server_that_freezes_leaves_once_replaced(nursery, monkeypatch, autojump_clock):
+    relay = Relayed(nursery, monkeypatch, timeout_s=60)
     relay.master.lags, client = (0, 9, 9), relay.connect()
     assert await client.ask("SET a 1") + await client.read(after_s=0.3) == b""
     relay.master.is_frozen = True
