@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import random
 import re
-from unittest.mock import Mock
+from datetime import UTC, datetime
 
 import pytest
 from attrs import evolve
 
 from trio_sentinel.model.servers.durable import detach_address
-from trio_sentinel.provision import config_files, flushing
+from trio_sentinel.provision import config_files, flushing, vault
 from trio_sentinel.provision.deployment import CRASH_AFTER_S
 from trio_sentinel.provision.inventory import read_inventory, simple_inventory
-from trio_sentinel.provision.vault import Vault
 from trio_sentinel.serve.rules import AwaitMajority
 from trio_sentinel.sim.cli.command import _parsed
 from trio_sentinel.sim.cli.losses import show_losses
@@ -54,7 +53,9 @@ def test_the_settings_are_those_that_init_writes() -> None:
         config_files.FAILOVER_TIMEOUT_MS,
     )
     assert OPTIONS.crash_after_ms == 1000 * CRASH_AFTER_S
-    server = dict(re.findall(r"(?m)^([a-z-]+) (.*)$", config_files.server_conf(master, "10.0.0.1", Mock(Vault))))
+    secrets = vault.new_vault(now := datetime.now(UTC))
+    vault.update(secrets, deployment, now, rotate=(), retire=False, renew=False)
+    server = dict(re.findall(r"(?m)^([a-z-]+) (.*)$", config_files.server_conf(master, "10.0.0.1", secrets)))
     assert (server["appendonly"], OPTIONS.persistence) == ("yes", ("aof",))
     assert OPTIONS.dump_ms == APPENDFSYNC[server.get("appendfsync", "everysec")]
     assert OPTIONS.sync_delay_ms == 1000 * int(server.get("repl-diskless-sync-delay", 5))
